@@ -100,7 +100,7 @@ func newFixtureWith(t testing.TB, in fixtureConfig, skew ...time.Duration) *fixt
 	if err != nil {
 		t.Fatal(err)
 	}
-	var stores []*statedb.Store
+	var stores []statedb.Store
 	var machines []eventlog.StateMachine
 	behind := make([]atomic.Pointer[region.Region], 3)
 	for i := range 3 {

@@ -96,7 +96,7 @@ func measureSize(t *testing.T, c *regiontest.LargeRegion, dir string) string {
 		float64(beside.Applying.At(0.99))/float64(quiet.Applying.At(0.99)))
 }
 
-func openStore(t *testing.T, c statedb.Config) *statedb.Store {
+func openStore(t *testing.T, c statedb.Config) statedb.Store {
 	t.Helper()
 	s, err := statedb.Open(c)
 	if err != nil {
@@ -105,7 +105,7 @@ func openStore(t *testing.T, c statedb.Config) *statedb.Store {
 	return s
 }
 
-func closeStore(t *testing.T, s *statedb.Store) {
+func closeStore(t *testing.T, s statedb.Store) {
 	t.Helper()
 	if err := s.Close(); err != nil {
 		t.Fatal(err)

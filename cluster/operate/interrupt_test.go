@@ -157,7 +157,7 @@ func withMachines(t *testing.T, regions []string, machines int, test func(*testi
 type remoteMachine struct {
 	t           *testing.T
 	coordinator *bubbletest.Cluster
-	node        *node.Node // nil before joining and after a disk loss
+	node        node.Running // nil before joining and after a disk loss
 }
 
 // join joins the cluster with an empty disk and starts the assigned node.

@@ -13,7 +13,7 @@ import (
 	"github.com/meridian-kms/meridian/region/storage/statedb"
 )
 
-func store(t testing.TB) *statedb.Store {
+func store(t testing.TB) statedb.Store {
 	t.Helper()
 	s, err := statedb.Open(statedb.Config{
 		Dir: "state", FS: vfs.NewMem(), ClusterID: "c", Region: "us-east-1", Domain: logtest.Counters{},
@@ -28,7 +28,7 @@ func store(t testing.TB) *statedb.Store {
 type cluster struct {
 	*memlog.Group
 	t      testing.TB
-	stores []*statedb.Store
+	stores []statedb.Store
 }
 
 func newCluster(t testing.TB) *cluster {

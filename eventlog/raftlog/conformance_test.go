@@ -19,7 +19,7 @@ type server struct {
 	addr  string
 	fs    *vfs.MemFS
 	disk  *logtest.Disk
-	state *statedb.Store
+	state statedb.Store
 	log   *raftlog.Log
 }
 

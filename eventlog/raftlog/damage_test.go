@@ -23,7 +23,7 @@ import (
 
 // diskNode is a single-node Raft group whose log is stored in real files.
 type diskNode struct {
-	state *statedb.Store
+	state statedb.Store
 	log   *raftlog.Log
 }
 

@@ -10,7 +10,7 @@ import (
 // forgetful is a deliberately buggy state machine that does not persist its applied index, so it
 // applies entries a second time after a restart.
 type forgetful struct {
-	*statedb.Store
+	statedb.Store
 	index uint64
 }
 

@@ -15,7 +15,7 @@ import (
 )
 
 // memoryState returns an empty in-memory store with the Counters domain.
-func memoryState(t *testing.T) *statedb.Store {
+func memoryState(t *testing.T) statedb.Store {
 	t.Helper()
 	s, err := statedb.Open(statedb.Config{
 		Dir: "state", FS: vfs.NewMem(), ClusterID: "c", Region: "r", Domain: logtest.Counters{},

@@ -136,7 +136,7 @@ type fakeLeader struct {
 	from   raft.Transport
 	to     raft.ServerAddress
 	header raft.RPCHeader
-	state  *statedb.Store // the follower's state machine
+	state  statedb.Store // the follower's state machine
 	disk   *logtest.Disk  // the follower's log store
 	files  vfs.FS         // holds the follower's directory "snapshots"
 
@@ -146,7 +146,7 @@ type fakeLeader struct {
 
 // slowRestore is a state machine whose Restore takes a given time.
 type slowRestore struct {
-	*statedb.Store
+	statedb.Store
 	time *time.Duration
 }
 

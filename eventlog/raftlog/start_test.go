@@ -444,7 +444,7 @@ func TestMembership(t *testing.T) {
 // TestConfig checks that Open rejects an incomplete Config.
 func TestConfig(t *testing.T) {
 	_, trans := raft.NewInmemTransport("n1")
-	sm := new(statedb.Store)
+	sm := memoryState(t)
 	fatal := func(error) {}
 	for wantText, c := range map[string]raftlog.Config{
 		"ID and Addr":             {Dir: "d", Transport: trans, StateMachine: sm, Fatal: fatal},
@@ -461,7 +461,7 @@ func TestConfig(t *testing.T) {
 func TestFiles(t *testing.T) {
 	dir := t.TempDir()
 	fs := vfs.NewMem()
-	open := func() (*statedb.Store, *raftlog.Log, error) {
+	open := func() (statedb.Store, *raftlog.Log, error) {
 		state, err := statedb.Open(statedb.Config{
 			Dir: "state", FS: fs, ClusterID: "c", Region: "r", Domain: logtest.Counters{},
 			Fatal: func(err error) { panic(err) }, MemTableBytes: 64 << 10, CacheBytes: 1 << 20,

@@ -86,7 +86,7 @@ func (a *archiver) archiveOldest(ctx context.Context) error {
 
 // due reports whether records written at Region time at are past the age limit, or the log exceeds
 // its size limit.
-func (a *archiver) due(view *statedb.View, at int64) bool {
+func (a *archiver) due(view statedb.View, at int64) bool {
 	if a.retention.Millis > 0 && at < a.node.region.Now()-a.retention.Millis {
 		return true
 	}

@@ -15,7 +15,7 @@ import (
 // logHistory reads the Region's whole event log: the archived records, and those still in the store.
 type logHistory struct {
 	config *Config
-	store  *statedb.Store
+	store  statedb.Store
 	index  *logIndex
 }
 

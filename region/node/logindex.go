@@ -117,7 +117,7 @@ func appendKeyIDs(postings []posting, seq uint64, body []byte) []posting {
 }
 
 // catchUp indexes the records that store has and the index lacks. It may stop early, which only costs readers time.
-func (x *logIndex) catchUp(ctx context.Context, store *statedb.Store) {
+func (x *logIndex) catchUp(ctx context.Context, store statedb.Store) {
 	last := x.dropThrough(store.Meta().Archived.Seq)
 	for stored := range store.Events(last + 1) {
 		record, err := codec.DecodeRecord(stored.Record)

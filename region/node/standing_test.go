@@ -5,6 +5,7 @@ import (
 	"testing/synctest"
 
 	"github.com/meridian-kms/meridian/region/layout"
+	"github.com/meridian-kms/meridian/region/node"
 	"github.com/meridian-kms/meridian/region/node/nodetest"
 )
 
@@ -20,7 +21,7 @@ func TestStandingListsNodesOfTheFileOnDisk(t *testing.T) {
 		if err := layout.WriteCluster(c.Dir, file); err != nil {
 			t.Fatal(err)
 		}
-		if got, want := c.Nodes["us-east-1/1"].Standing().Listed, nodes[0].ID+" "+nodes[1].ID; got != want {
+		if got, want := node.Standing(c.Nodes["us-east-1/1"]).Listed, nodes[0].ID+" "+nodes[1].ID; got != want {
 			t.Errorf("the node lists %q, want %q", got, want)
 		}
 	})

@@ -39,7 +39,7 @@ type Config struct {
 // LargeRegion is a single-node Region with generated keys. Half are multi-Region keys, the other
 // half have an alias, and one in ten has a grant. It uses a fake log that applies entries directly.
 type LargeRegion struct {
-	Store *statedb.Store
+	Store statedb.Store
 	Keys  int // number of keys created so far
 
 	t       testing.TB

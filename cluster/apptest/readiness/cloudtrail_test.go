@@ -69,7 +69,7 @@ var formats = map[string]struct {
 	"byte order mark":    {"\ufeff" + logFile, 2},
 	"UTF-16":             {inUTF16(logFile), 2},
 	"no records":         {`{"Records":[]}`, 0},
-	"beyond record size": {`{"Records":[` + strings.Repeat(strings.Repeat(" ", 6<<20)+oneRecord+",", 3) + oneRecord + `]}`, 4},
+	"beyond record size": {`{"Records":[` + strings.Repeat(`{"pad":"`+strings.Repeat("x", 6<<20)+`",`+oneRecord[1:]+",", 3) + oneRecord + `]}`, 4},
 }
 
 func TestFormats(t *testing.T) {

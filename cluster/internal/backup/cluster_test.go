@@ -322,7 +322,7 @@ func (c *testCluster) rebuild(r Restored, snapshot string) {
 // directLog is the log of a single node, which applies each entry at once.
 type directLog struct {
 	eventlog.Log // nil; the remaining methods are never called
-	store        *statedb.Store
+	store        statedb.Store
 	term         uint64
 	applied      func()
 }

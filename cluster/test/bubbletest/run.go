@@ -22,7 +22,7 @@ type nodeRun struct {
 	halt   func()        // closes halted
 
 	started  chan struct{} // closed when node.Start has returned node and startErr
-	node     *node.Node
+	node     node.Running
 	startErr error
 
 	closeOnce sync.Once

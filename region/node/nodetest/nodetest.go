@@ -63,7 +63,7 @@ type Cluster struct {
 	T     testing.TB
 	Dir   layout.Dir
 	File  layout.Cluster
-	Nodes map[string]*node.Node // running nodes, by name
+	Nodes map[string]node.Running // running nodes, by name
 
 	Network network.Network         // for KMS and admin clients
 	HTTP    *http.Client            // uses Network
@@ -135,7 +135,7 @@ func newCluster(t testing.TB, crashable bool, configure func(*node.Config), node
 	c := &Cluster{
 		T:         t,
 		Dir:       layout.Dir(TempDir(t)),
-		Nodes:     map[string]*node.Node{},
+		Nodes:     map[string]node.Running{},
 		Network:   new(network.TCP),
 		HTTP:      http.DefaultClient,
 		Caller:    credentials.NewStaticCredentialsProvider("test", "test", ""),

@@ -23,7 +23,7 @@ import (
 
 // region is a test store whose old log records can be archived.
 type region struct {
-	*statedb.Store
+	statedb.Store
 	t testing.TB
 }
 

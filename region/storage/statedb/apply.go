@@ -15,7 +15,7 @@ import (
 
 // Apply implements eventlog.StateMachine. It does not fsync: a power loss drops only the most
 // recent batches, and the durable Raft log replays them.
-func (s *Store) Apply(entries []eventlog.Entry) []eventlog.Result {
+func (s *pebbleStore) Apply(entries []eventlog.Entry) []eventlog.Result {
 	g := s.acquire()
 	defer g.unref()
 	started := time.Now()
@@ -33,7 +33,7 @@ func (s *Store) Apply(entries []eventlog.Entry) []eventlog.Result {
 
 // apply commits one log entry. It returns ErrStale if the record was rejected and only the applied
 // position advanced. Any other error is fatal.
-func (s *Store) apply(g *generation, e eventlog.Entry) error {
+func (s *pebbleStore) apply(g *generation, e eventlog.Entry) error {
 	b := s.begin(g)
 	b.w.beforeImages = s.cfg.BeforeImages
 	err := b.apply(s.cfg.Domain, e)
@@ -52,7 +52,7 @@ type batch struct {
 	applied *eventlog.Record // for Change.Record
 }
 
-func (s *Store) begin(g *generation) *batch { return newBatch(g.db, g.liveReader(s.fail), s.Meta()) }
+func (s *pebbleStore) begin(g *generation) *batch { return newBatch(g.db, g.liveReader(s.fail), s.Meta()) }
 
 func newBatch(db *pebble.DB, r liveReader, m Meta) *batch {
 	before := rows.NewCache(r)
@@ -172,7 +172,7 @@ func (b *batch) storeRecord(raw []byte) {
 
 // commit writes the batch, calls OnApply to invalidate caches, and only then wakes the goroutines
 // waiting for the applied position.
-func (s *Store) commit(b *batch) {
+func (s *pebbleStore) commit(b *batch) {
 	defer b.w.b.Close() // only frees memory, so the error is ignored
 	b.w.set(metaKey(), b.meta.encode())
 	s.writing.Store(b.meta.Seq) // publish the sequence number before its rows become readable

@@ -115,7 +115,7 @@ func TestTruncatedManifest(t *testing.T) {
 func agedStore(t *testing.T, entries []eventlog.Entry, closed bool) vfs.FS {
 	t.Helper()
 	disk := vfs.NewCrashableMem()
-	s, err := Open(config(disk))
+	s, err := openStore(config(disk))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -166,7 +166,7 @@ func readAll(fs vfs.FS) (contents, error) {
 		select {} // block forever to mimic os.Exit; this leaks the goroutine
 	}
 	go func() {
-		s, err := Open(c)
+		s, err := openStore(c)
 		if err != nil {
 			over <- outcome{err: err}
 			return

@@ -25,7 +25,7 @@ func TestDiverged(t *testing.T) {
 	var reason error
 	c := config(fs)
 	c.Fatal = func(err error) { reason = err }
-	s, err := Open(c)
+	s, err := openStore(c)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -61,7 +61,7 @@ func TestDiverged(t *testing.T) {
 			if err := s.Close(); err != nil {
 				t.Fatal(err)
 			}
-			if s, err = Open(c); err != nil {
+			if s, err = openStore(c); err != nil {
 				t.Fatal(err)
 			}
 		}

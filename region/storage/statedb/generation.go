@@ -69,7 +69,7 @@ func (g *generation) close() error {
 }
 
 // acquire returns the current database with a reference held. The caller must call unref.
-func (s *Store) acquire() *generation {
+func (s *pebbleStore) acquire() *generation {
 	for {
 		g := s.current.Load()
 		if g.tryRef() {
@@ -82,13 +82,13 @@ func (s *Store) acquire() *generation {
 }
 
 // openGeneration opens the named Pebble database if exists is true, and creates it otherwise.
-func (s *Store) openGeneration(name string, exists bool) (*generation, error) {
+func (s *pebbleStore) openGeneration(name string, exists bool) (*generation, error) {
 	o := s.options()
 	o.ErrorIfNotExists, o.ErrorIfExists = exists, !exists
 	return s.openWith(name, o)
 }
 
-func (s *Store) openWith(name string, o *pebble.Options) (*generation, error) {
+func (s *pebbleStore) openWith(name string, o *pebble.Options) (*generation, error) {
 	db, err := pebble.Open(s.dir.path(name), o)
 	// Pebble has no sentinel for this error.
 	if err != nil && strings.Contains(err.Error(), "unknown format major version") {
@@ -104,7 +104,7 @@ func (s *Store) openWith(name string, o *pebble.Options) (*generation, error) {
 
 // options returns the Pebble options for the state database. Corruption and background errors are
 // fatal.
-func (s *Store) options() *pebble.Options {
+func (s *pebbleStore) options() *pebble.Options {
 	o := &pebble.Options{
 		FS:                 s.cfg.FS,
 		Cache:              s.cache,
@@ -143,7 +143,7 @@ func (s *Store) options() *pebble.Options {
 }
 
 // pebbleLogger forwards Pebble's errors to the store's logger and its fatal errors to Config.Fatal.
-type pebbleLogger struct{ s *Store }
+type pebbleLogger struct{ s *pebbleStore }
 
 func (pebbleLogger) Infof(string, ...any) {}
 

@@ -52,7 +52,7 @@ func inspect(cfg Config) (name string, m Meta, err error) {
 	}
 	defer recoverRead(&err)
 	if cfg.Precheck != nil {
-		err = cfg.Precheck(&dryRun{Store: s})
+		err = cfg.Precheck(&dryRun{pebbleStore: s})
 	}
 	m = s.Meta()
 	if reporter, ok := cfg.Domain.(LifeReporter); ok && g != nil {
@@ -63,7 +63,7 @@ func inspect(cfg Config) (name string, m Meta, err error) {
 
 // findIntact opens the database that CURRENT names. Without that file, it opens the newest intact database, and
 // returns nil if there is none. An unfinished database is never intact, because its metadata row is written last.
-func (s *Store) findIntact() (*generation, error) {
+func (s *pebbleStore) findIntact() (*generation, error) {
 	if !s.cfg.Salvage {
 		name, err := s.dir.current()
 		if err != nil {
@@ -87,7 +87,7 @@ func (s *Store) findIntact() (*generation, error) {
 }
 
 // openIntact opens a database read-only. If that passes inspection, its metadata becomes the store's.
-func (s *Store) openIntact(name string) (g *generation, err error) {
+func (s *pebbleStore) openIntact(name string) (g *generation, err error) {
 	defer recoverRead(&err)
 	o := s.options()
 	o.ReadOnly = true
@@ -105,7 +105,7 @@ func (s *Store) openIntact(name string) (g *generation, err error) {
 
 // validate checks that g's tables are intact, that it belongs to this Region, that this build can read it, and
 // that it lacks no writes before its last one. It returns g's metadata.
-func (s *Store) validate(g *generation) (m Meta, err error) {
+func (s *pebbleStore) validate(g *generation) (m Meta, err error) {
 	defer recoverRead(&err)
 	if err := s.checkTables(g); err != nil {
 		return m, err
@@ -146,7 +146,7 @@ func (locklessFS) Lock(string) (io.Closer, error) { return io.NopCloser(nil), ni
 // dryRun is a state machine on a read-only Store. It tracks the position that the state would reach, and stores
 // nothing. Entries advance only the Raft position, not the sequence number.
 type dryRun struct {
-	*Store
+	*pebbleStore
 	restored bool // the position comes from a snapshot, and no longer describes the database
 }
 
@@ -177,7 +177,7 @@ func (d *dryRun) Event(seq uint64) (Stored, bool) {
 	if d.restored {
 		return Stored{}, false
 	}
-	return d.Store.Event(seq)
+	return d.pebbleStore.Event(seq)
 }
 
 func (d *dryRun) Snapshot() (eventlog.Snapshot, error) { return nil, errors.ErrUnsupported }

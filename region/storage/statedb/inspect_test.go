@@ -38,7 +38,7 @@ func TestFailedPrecheckWritesNothing(t *testing.T) {
 	before, rejection := imageOf(t, fs), errors.New("the log is lost")
 	c := config(fs)
 	c.Precheck = func(eventlog.StateMachine) error { return rejection }
-	if _, err := Open(c); !errors.Is(err, rejection) || !maps.Equal(imageOf(t, fs), before) {
+	if _, err := openStore(c); !errors.Is(err, rejection) || !maps.Equal(imageOf(t, fs), before) {
 		t.Errorf("Open changed the files, or returned another error: %v", err)
 	}
 }

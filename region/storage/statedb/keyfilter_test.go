@@ -14,7 +14,7 @@ func TestKeyFilterHasNoFalseNegatives(t *testing.T) {
 	fs, r := vfs.NewMem(), rand.New(rand.NewPCG(3, 4))
 	other := stream(t, filled(t, vfs.NewMem(), 8, 900))
 	entries := history(7, 600)
-	s, err := Open(config(fs))
+	s, err := openStore(config(fs))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -44,7 +44,7 @@ func TestKeyFilterHasNoFalseNegatives(t *testing.T) {
 			if err := s.Close(); err != nil {
 				t.Fatal(err)
 			}
-			if s, err = Open(config(fs)); err != nil {
+			if s, err = openStore(config(fs)); err != nil {
 				t.Fatal(err)
 			}
 			checkRows("after a start")

@@ -52,7 +52,7 @@ func TestLevels(t *testing.T) {
 			fs := vfs.NewMem()
 			author := config(fs)
 			author.Domain = leveled{newest: 9}
-			s, err := Open(author)
+			s, err := openStore(author)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -64,7 +64,7 @@ func TestLevels(t *testing.T) {
 
 			older := author
 			older.Domain = leveled{newest: c.newest}
-			o, err := Open(older)
+			o, err := openStore(older)
 			if err == nil {
 				err = o.Close()
 			}
@@ -90,7 +90,7 @@ func TestLevels(t *testing.T) {
 
 // check calls s.Check and converts the fatal error for a newer snapshot format into a returned
 // error.
-func check(s *Store, snap []byte) (err error) {
+func check(s *pebbleStore, snap []byte) (err error) {
 	defer func() {
 		if r := recover(); r != nil {
 			newer, _ := r.(error)

@@ -141,14 +141,14 @@ func (r reader) event(seq uint64) (Stored, bool) {
 }
 
 // Get implements rows.Reader on the latest state.
-func (s *Store) Get(key []byte) ([]byte, bool) {
+func (s *pebbleStore) Get(key []byte) ([]byte, bool) {
 	g := s.acquire()
 	defer g.unref()
 	return g.liveReader(s.fail).Get(key)
 }
 
 // Scan implements rows.Reader on a consistent view of the state, taken when iteration starts.
-func (s *Store) Scan(prefix, after []byte) iter.Seq2[[]byte, []byte] {
+func (s *pebbleStore) Scan(prefix, after []byte) iter.Seq2[[]byte, []byte] {
 	return func(yield func([]byte, []byte) bool) {
 		g := s.acquire()
 		defer g.unref()
@@ -158,7 +158,7 @@ func (s *Store) Scan(prefix, after []byte) iter.Seq2[[]byte, []byte] {
 
 // Events yields the event log's records from sequence number from through the last one applied when
 // iteration starts.
-func (s *Store) Events(from uint64) iter.Seq[Stored] {
+func (s *pebbleStore) Events(from uint64) iter.Seq[Stored] {
 	return func(yield func(Stored) bool) {
 		g := s.acquire()
 		defer g.unref()
@@ -167,7 +167,7 @@ func (s *Store) Events(from uint64) iter.Seq[Stored] {
 }
 
 // Event returns the log record with sequence number seq, if the event log retains it.
-func (s *Store) Event(seq uint64) (Stored, bool) {
+func (s *pebbleStore) Event(seq uint64) (Stored, bool) {
 	g := s.acquire()
 	defer g.unref()
 	return reader{g.db, s.fail}.event(seq)
@@ -175,7 +175,7 @@ func (s *Store) Event(seq uint64) (Stored, bool) {
 
 // Born returns the Region time of the first log record in Unix milliseconds, or 0 if the log is
 // empty.
-func (s *Store) Born() int64 {
+func (s *pebbleStore) Born() int64 {
 	if archived := s.Meta().Archived; archived.Seq > 0 {
 		return archived.Born
 	}
@@ -192,7 +192,19 @@ func (s *Store) Born() int64 {
 }
 
 // View is a point-in-time view of the store. It pins disk space, so close it promptly.
-type View struct {
+type View interface {
+	rows.Reader
+
+	Meta() Meta
+	Event(seq uint64) (Stored, bool)
+	Events(from uint64) iter.Seq[Stored]
+	HistoryBytes() int64
+	OldestRecordTime() int64
+	OldestSegment(size int) (Segment, bool)
+	Close()
+}
+
+type pebbleView struct {
 	reader
 	domain Domain
 	meta   Meta
@@ -201,13 +213,15 @@ type View struct {
 	once   sync.Once
 }
 
-var _ rows.Reader = (*View)(nil)
+var _ rows.Reader = (*pebbleView)(nil)
 
 // View returns a point-in-time view of the latest state. The caller must close it.
-func (s *Store) View() *View {
+func (s *pebbleStore) View() View { return s.view() }
+
+func (s *pebbleStore) view() *pebbleView {
 	g := s.acquire()
 	snap := g.db.NewSnapshot()
-	v := &View{reader: reader{snap, s.fail}, domain: s.cfg.Domain, snap: snap, gen: g}
+	v := &pebbleView{reader: reader{snap, s.fail}, domain: s.cfg.Domain, snap: snap, gen: g}
 	// Read the metadata from the Pebble snapshot, because s.meta may belong to a different batch.
 	b, ok := v.Get(metaKey())
 	if !ok {
@@ -221,16 +235,16 @@ func (s *Store) View() *View {
 }
 
 // Meta returns the store's metadata as of the view.
-func (v *View) Meta() Meta { return v.meta }
+func (v *pebbleView) Meta() Meta { return v.meta }
 
 // Events yields the view's log records, starting at sequence number from.
-func (v *View) Events(from uint64) iter.Seq[Stored] { return v.events(from) }
+func (v *pebbleView) Events(from uint64) iter.Seq[Stored] { return v.events(from) }
 
 // Event returns the log record with sequence number seq, if the view contains it.
-func (v *View) Event(seq uint64) (Stored, bool) { return v.event(seq) }
+func (v *pebbleView) Event(seq uint64) (Stored, bool) { return v.event(seq) }
 
 // Close releases the view. It is idempotent.
-func (v *View) Close() {
+func (v *pebbleView) Close() {
 	v.once.Do(func() {
 		v.snap.Close() // fails only on a double close, which once prevents
 		v.gen.unref()

@@ -3,7 +3,7 @@ package statedb
 import "github.com/meridian-kms/meridian/keyengine/rows"
 
 // Reads adapts a [Store] to the read interface that package region uses to serve requests.
-type Reads struct{ *Store }
+type Reads struct{ Store }
 
 // View calls f with a point-in-time view of the applied state, which is valid until f returns.
 func (r Reads) View(f func(rows.Reader)) {
@@ -12,9 +12,8 @@ func (r Reads) View(f func(rows.Reader)) {
 	f(v)
 }
 
-// Seq returns an upper bound on the sequence number of any record whose rows were readable at the
-// time of the call. It may include the batch that is being committed, which is applied shortly.
-func (r Reads) Seq() uint64 { return max(r.writing.Load(), r.meta.Load().Seq) }
+// Seq returns the store's ReadableSeq.
+func (r Reads) Seq() uint64 { return r.ReadableSeq() }
 
 // Time returns the Region time of the last applied record, in Unix milliseconds.
 func (r Reads) Time() int64 { return r.Meta().At }

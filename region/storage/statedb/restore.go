@@ -15,7 +15,7 @@ import (
 // Check implements eventlog.StateMachine. It validates a whole snapshot. One in a newer format is fatal,
 // because the Region has been upgraded beyond this build. So is one that contradicts the applied records, which its
 // installation would erase.
-func (s *Store) Check(r io.Reader) error {
+func (s *pebbleStore) Check(r io.Reader) error {
 	in, err := s.open(r, stateMagic)
 	if errors.Is(err, format.ErrNewer) {
 		s.fail("check snapshot", err)
@@ -45,10 +45,10 @@ func (s *Store) Check(r io.Reader) error {
 // that database only after it is validated and durable. It changes nothing if the current state
 // already includes the snapshot. A marker, which is a snapshot without rows that refers to this node's
 // own state, is only checked against that state.
-func (s *Store) Restore(r io.Reader) error { return s.restore(r, s.install) }
+func (s *pebbleStore) Restore(r io.Reader) error { return s.restore(r, s.install) }
 
 // restore calls install if the state needs the snapshot in r.
-func (s *Store) restore(r io.Reader, install func(*streamReader) error) error {
+func (s *pebbleStore) restore(r io.Reader, install func(*streamReader) error) error {
 	buffered := bufio.NewReader(r)
 	magic, isMarker := stateMagic, false
 	if prefix, err := buffered.Peek(len(markerMagic)); err == nil && string(prefix) == markerMagic {
@@ -68,7 +68,7 @@ func (s *Store) restore(r io.Reader, install func(*streamReader) error) error {
 }
 
 // install replaces the state with a snapshot.
-func (s *Store) install(in *streamReader) error {
+func (s *pebbleStore) install(in *streamReader) error {
 	g, err := s.loadSnapshot(in)
 	if err != nil {
 		return fmt.Errorf("restore: %w", err)
@@ -84,7 +84,7 @@ func (s *Store) install(in *streamReader) error {
 
 // checkMarker handles a snapshot that is only a marker, a reference to this node's own state. It
 // verifies that the state still contains the record that the marker names.
-func (s *Store) checkMarker(in *streamReader) error {
+func (s *pebbleStore) checkMarker(in *streamReader) error {
 	err := in.each(func([]byte, []byte) error { return errors.New("snapshot marker unexpectedly contains rows") })
 	if err != nil {
 		return fmt.Errorf("restore: %w", err)
@@ -98,7 +98,7 @@ func (s *Store) checkMarker(in *streamReader) error {
 
 // open reads a snapshot's header and rejects another cluster, another Region or an unsupported
 // feature level.
-func (s *Store) open(r io.Reader, magic string) (*streamReader, error) {
+func (s *pebbleStore) open(r io.Reader, magic string) (*streamReader, error) {
 	in, err := newStreamReader(r, magic)
 	if err != nil {
 		return nil, err
@@ -112,7 +112,7 @@ func (s *Store) open(r io.Reader, magic string) (*streamReader, error) {
 // contains reports whether the current state equals or descends from the snapshot described by m.
 // It uses the position inside the snapshot, because Raft's snapshot index also counts barriers,
 // which the store never sees.
-func (s *Store) contains(m Meta) bool {
+func (s *pebbleStore) contains(m Meta) bool {
 	now := s.Meta()
 	if m.Life != now.Life || m.Index > now.Index || m.Seq > now.Seq {
 		return false
@@ -129,7 +129,7 @@ func (s *Store) contains(m Meta) bool {
 
 // loadSnapshot writes a snapshot's rows to a new, durable database. On error it deletes that
 // database.
-func (s *Store) loadSnapshot(in *streamReader) (*generation, error) {
+func (s *pebbleStore) loadSnapshot(in *streamReader) (*generation, error) {
 	name, err := s.dir.next()
 	if err != nil {
 		return nil, err
@@ -174,7 +174,7 @@ func fill(db *pebble.DB, in *streamReader, last *pebble.WriteOptions) error {
 }
 
 // swap makes g the current database. The previous one is deleted after its readers finish.
-func (s *Store) swap(g *generation, m Meta) {
+func (s *pebbleStore) swap(g *generation, m Meta) {
 	s.writing.Store(m.Seq)
 	g.chainVerified.Store(m.Seq)
 	g.filter.maintain(g.db)
@@ -188,7 +188,7 @@ func (s *Store) swap(g *generation, m Meta) {
 	s.retiring.Go(func() { s.retire(old) })
 }
 
-func (s *Store) retire(old *generation) {
+func (s *pebbleStore) retire(old *generation) {
 	<-old.idle
 	err := old.close()
 	if err == nil { // otherwise Pebble may still use the files; the next Open removes them

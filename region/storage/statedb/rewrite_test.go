@@ -30,7 +30,7 @@ func rewrite(t *testing.T, snap []byte, o RewriteOptions) (Rewritten, []byte, er
 }
 
 // restoreAndVerify restores a snapshot into a new store and runs Verify on it.
-func restoreAndVerify(t *testing.T, snap []byte, m Meta) (*Store, Report) {
+func restoreAndVerify(t *testing.T, snap []byte, m Meta) (*pebbleStore, Report) {
 	t.Helper()
 	c := config(vfs.NewMem())
 	c.ClusterID = m.ClusterID

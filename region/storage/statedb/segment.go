@@ -20,14 +20,13 @@ type Segment struct {
 	header Meta
 }
 
-// rowScanner is the part of a [View] that a Segment reads. With a *View, node.Config would refer to Pebble's types,
-// and the compiler would instantiate Pebble's generic code again in every package that uses it.
+// rowScanner is the part of a [View] that a Segment reads. It hides Pebble's types, like [Store].
 type rowScanner interface {
 	between(lower, upper []byte) iter.Seq2[[]byte, []byte]
 }
 
 // OldestRecordTime returns the Region time of the oldest retained log record, in Unix milliseconds.
-func (v *View) OldestRecordTime() int64 {
+func (v *pebbleView) OldestRecordTime() int64 {
 	e, ok := v.Event(v.meta.Archived.Seq + 1)
 	if !ok {
 		return v.meta.At
@@ -41,7 +40,7 @@ func (v *View) OldestRecordTime() int64 {
 
 // HistoryBytes estimates the disk space used by the event log, excluding records still in
 // memtables.
-func (v *View) HistoryBytes() int64 {
+func (v *pebbleView) HistoryBytes() int64 {
 	n, err := v.gen.db.EstimateDiskUsage(eventKey(v.meta.Archived.Seq+1), prefixEnd([]byte("e/")))
 	if err != nil {
 		v.fail("measure event log", err)
@@ -51,7 +50,7 @@ func (v *View) HistoryBytes() int64 {
 
 // OldestSegment returns the shortest prefix of the event log with at least size bytes of records.
 // It returns false if no such prefix excludes the newest record, which is never archived.
-func (v *View) OldestSegment(size int) (s Segment, ok bool) {
+func (v *pebbleView) OldestSegment(size int) (s Segment, ok bool) {
 	start := v.meta.start()
 	s = Segment{Behind: eventlog.Link{Seq: start.Seq, Chain: start.Chain}, view: v}
 	for e := range v.Events(start.Seq + 1) {
@@ -145,13 +144,13 @@ func (r reader) history(m Meta, past ArchiveReader, from uint64) iter.Seq2[Store
 
 // History yields all records starting at sequence number from: first the archived ones, then those
 // in the event log at that moment. Errors come only from the archive.
-func (s *Store) History(past ArchiveReader, from uint64) iter.Seq2[Stored, error] {
+func (s *pebbleStore) History(past ArchiveReader, from uint64) iter.Seq2[Stored, error] {
 	if past == nil {
 		past = noArchive
 	}
 	return func(yield func(Stored, error) bool) {
 		for {
-			v := s.View()
+			v := s.view()
 			// Do not hold a view during the slow archive read. More records may be archived
 			// meanwhile, hence the loop.
 			if archived := v.meta.Archived; from <= archived.Seq {

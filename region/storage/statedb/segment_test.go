@@ -27,10 +27,10 @@ type part struct {
 }
 
 // fill archives the given number of 1 KiB segments and truncates them from s's event log.
-func (a *memArchive) fill(t testing.TB, s *Store, parts int) {
+func (a *memArchive) fill(t testing.TB, s *pebbleStore, parts int) {
 	t.Helper()
 	for range parts {
-		v := s.View()
+		v := s.view()
 		g, ok := v.OldestSegment(1 << 10)
 		if !ok {
 			t.Fatal("no segment is ready to archive")
@@ -46,7 +46,7 @@ func (a *memArchive) fill(t testing.TB, s *Store, parts int) {
 }
 
 // applyTruncation applies a record that truncates the event log up to and including last.
-func applyTruncation(s *Store, last eventlog.Link) {
+func applyTruncation(s *pebbleStore, last eventlog.Link) {
 	at := s.Applied()
 	s.Apply([]eventlog.Entry{{Index: at.Index + 1, Term: at.Term, Data: logtest.Framed(canonical.Marshal(eventlog.Record{
 		Version: eventlog.RecordVersion, Term: at.Term, Archived: &last,
@@ -70,7 +70,7 @@ func (a *memArchive) past(Archived, uint64) iter.Seq2[Stored, error] {
 func TestArchiveTruncation(t *testing.T) {
 	entries := history(21, 500)
 	disk := vfs.NewMem()
-	s, err := Open(config(disk))
+	s, err := openStore(config(disk))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -98,7 +98,7 @@ func TestArchiveTruncation(t *testing.T) {
 		t.Fatalf("restored %+v, want %+v: %v", other.Meta(), s.Meta(), err)
 	}
 	more := logtest.AddTo(99, "more")
-	for _, s := range []*Store{s, other} {
+	for _, s := range []*pebbleStore{s, other} {
 		s.Apply([]eventlog.Entry{{Index: 5000, Term: 99, Data: more}})
 	}
 	if other.Meta() != s.Meta() {
@@ -153,7 +153,7 @@ func TestSegmentsAreDeterministic(t *testing.T) {
 	for _, n := range []int{150, 200} {
 		s := open(t, vfs.NewMem())
 		s.Apply(entries[:n])
-		v := s.View()
+		v := s.view()
 		g, ok := v.OldestSegment(3000)
 		var b bytes.Buffer
 		if _, err := g.WriteTo(&b); err != nil || !ok {

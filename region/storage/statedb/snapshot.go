@@ -9,10 +9,10 @@ import (
 )
 
 // Snapshot implements eventlog.StateMachine.
-func (s *Store) Snapshot() (eventlog.Snapshot, error) { return &snapshot{s.View()}, nil }
+func (s *pebbleStore) Snapshot() (eventlog.Snapshot, error) { return &snapshot{s.view()}, nil }
 
 type snapshot struct {
-	view *View
+	view *pebbleView
 }
 
 // WriteTo flushes the database and then streams the snapshot's rows. The flush must come first:
@@ -66,7 +66,7 @@ const auditRowsPerRecord = 64
 
 // check verifies the hash chain since the previous check and, if an audit is due, recomputes the
 // state digest.
-func (v *View) check() error {
+func (v *pebbleView) check() error {
 	if v.meta.Seq >= v.gen.nextAudit.Load() {
 		if err := v.checkRows(); err != nil {
 			return err
@@ -89,7 +89,7 @@ func (v *View) check() error {
 	return nil
 }
 
-func (v *View) checkRows() error {
+func (v *pebbleView) checkRows() error {
 	var d Digest
 	rows := 0
 	for _, prefix := range []byte(digested) {

@@ -20,7 +20,7 @@ import (
 )
 
 // stream returns a serialized snapshot of s.
-func stream(t testing.TB, s *Store) []byte {
+func stream(t testing.TB, s *pebbleStore) []byte {
 	t.Helper()
 	n, err := s.Snapshot()
 	if err != nil {
@@ -35,7 +35,7 @@ func stream(t testing.TB, s *Store) []byte {
 }
 
 // filled returns a store with n seeded random log entries applied.
-func filled(t testing.TB, fs vfs.FS, seed uint64, n int) *Store {
+func filled(t testing.TB, fs vfs.FS, seed uint64, n int) *pebbleStore {
 	t.Helper()
 	s := open(t, fs)
 	s.Apply(history(seed, n))
@@ -54,7 +54,7 @@ func TestRestore(t *testing.T) {
 	}
 	fs := vfs.NewMem()
 	notified := 0
-	var to *Store
+	var to *pebbleStore
 	c := config(fs)
 	c.OnApply = func(ch Change) {
 		if !ch.All {
@@ -65,12 +65,12 @@ func TestRestore(t *testing.T) {
 			t.Errorf("rows of record %d are readable, but Seq = %d", ch.Seq, seq)
 		}
 	}
-	to, err := Open(c)
+	to, err := openStore(c)
 	if err != nil {
 		t.Fatal(err)
 	}
 	to.Apply(entries[:50])
-	old := to.View()
+	old := to.view()
 	before := dump(old)
 	if err := to.Restore(bytes.NewReader(snap)); err != nil {
 		t.Fatal(err)
@@ -104,11 +104,11 @@ func TestRestore(t *testing.T) {
 func TestCloseWaitsForReplacedDatabase(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		other := stream(t, filled(t, vfs.NewMem(), 8, 20))
-		s, err := Open(config(vfs.NewMem()))
+		s, err := openStore(config(vfs.NewMem()))
 		if err != nil {
 			t.Fatal(err)
 		}
-		before := s.View()
+		before := s.view()
 		if err := s.Restore(bytes.NewReader(other)); err != nil {
 			t.Fatal(err)
 		}
@@ -209,7 +209,7 @@ func TestRestoreRejectsBadSnapshots(t *testing.T) {
 // valid, but the rows do not match the header's digest or hash chain.
 func TestRestoreRejectsInconsistentRows(t *testing.T) {
 	s := filled(t, vfs.NewMem(), 11, 60)
-	v := s.View()
+	v := s.view()
 	defer v.Close()
 	forge := func(m Meta, change func(key, value []byte) (bool, []byte)) []byte {
 		var b bytes.Buffer
@@ -307,7 +307,7 @@ func TestPowerLossInRestore(t *testing.T) {
 		}))
 		s := open(t, fs)
 		s.Apply(history(14, 30))
-		held := &snapshot{s.View()}                              // prevents deletion of the old database
+		held := &snapshot{s.view()}                              // prevents deletion of the old database
 		if _, err := held.WriteTo(&bytes.Buffer{}); err != nil { // makes the old state durable
 			t.Fatal(err)
 		}
@@ -388,7 +388,7 @@ var _ Domain = logtest.Counters{}
 // TestMark checks that a snapshot marker is accepted only by a store that descends from it, and
 // that creating one detects corrupt state.
 func TestMark(t *testing.T) {
-	mark := func(s *Store) []byte {
+	mark := func(s *pebbleStore) []byte {
 		n, err := s.Snapshot()
 		if err != nil {
 			t.Fatal(err)
@@ -410,7 +410,7 @@ func TestMark(t *testing.T) {
 	if err := s.Restore(bytes.NewReader(b)); err != nil || s.Meta() != at {
 		t.Errorf("on the same node: %v", err)
 	}
-	for what, other := range map[string]*Store{"an empty state": open(t, vfs.NewMem()), "another history": filled(t, vfs.NewMem(), 32, 300)} {
+	for what, other := range map[string]*pebbleStore{"an empty state": open(t, vfs.NewMem()), "another history": filled(t, vfs.NewMem(), 32, 300)} {
 		if err := other.Restore(bytes.NewReader(b)); err == nil {
 			t.Errorf("%s accepted the marker", what)
 		}
@@ -429,7 +429,7 @@ func TestMark(t *testing.T) {
 		if err := s.current.Load().db.Set(spoil.key, spoil.value, pebble.NoSync); err != nil {
 			t.Fatal(err)
 		}
-		v := s.View()
+		v := s.view()
 		if !panics(func() { _, _ = (&snapshot{v}).Mark() }) || reason == nil || !strings.Contains(reason.Error(), "damaged") {
 			t.Errorf("%s is corrupt, but Mark did not stop the node: %v", what, reason)
 		}
@@ -450,7 +450,7 @@ func TestDigestAuditIsAmortized(t *testing.T) {
 		t.Fatal(err)
 	}
 	stops := func() bool {
-		v := s.View()
+		v := s.view()
 		defer v.Close()
 		return panics(func() { _, _ = (&snapshot{v}).Mark() })
 	}
@@ -472,7 +472,7 @@ func TestHurry(t *testing.T) {
 		events = append(events, logtest.Event(logtest.Add, fmt.Sprint("counter-", i)))
 	}
 	s.Apply([]eventlog.Entry{{Index: 1, Term: 1, Data: logtest.Entry(1, 1, events)}})
-	v := s.View()
+	v := s.view()
 	defer v.Close()
 	v.meta.Digest[0] ^= 1
 	s.Hurry()

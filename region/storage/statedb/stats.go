@@ -39,7 +39,7 @@ func (c *counters) recordApply(entries int, elapsed time.Duration) {
 }
 
 // Stats returns the current metrics. After Close, the Pebble metrics are zero.
-func (s *Store) Stats() Stats {
+func (s *pebbleStore) Stats() Stats {
 	out := Stats{
 		Seq: s.Meta().Seq, Entries: s.counters.entries.Load(), Batches: s.counters.batches.Load(),
 		Applied: time.Duration(s.counters.spent.Load()),

@@ -28,11 +28,11 @@ func TestStorageFails(t *testing.T) {
 		name  string
 		kinds []errorfs.OpKind
 		err   error
-		use   func(s *Store)
+		use   func(s *pebbleStore)
 	}{
 		{"disk full", full, syscall.ENOSPC, applyUntilFailure},
 		{"write error", writes, syscall.EIO, applyUntilFailure},
-		{"read error", []errorfs.OpKind{errorfs.OpFileRead, errorfs.OpFileReadAt}, syscall.EIO, func(s *Store) { dump(s) }},
+		{"read error", []errorfs.OpKind{errorfs.OpFileRead, errorfs.OpFileReadAt}, syscall.EIO, func(s *pebbleStore) { dump(s) }},
 	} {
 		var failing atomic.Bool
 		mem := vfs.NewMem()
@@ -48,7 +48,7 @@ func TestStorageFails(t *testing.T) {
 			reasons <- err
 			select {} // block forever to mimic os.Exit; this leaks the goroutine
 		}
-		s, err := Open(cfg)
+		s, err := openStore(cfg)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -99,7 +99,7 @@ func TestSyncFailsDuringOpen(t *testing.T) {
 			select {} // block forever to mimic os.Exit; this leaks the goroutine
 		}
 		go func() {
-			s, err := Open(cfg)
+			s, err := openStore(cfg)
 			if err == nil {
 				err = s.Close()
 			}
@@ -120,7 +120,7 @@ func TestSyncFailsDuringOpen(t *testing.T) {
 }
 
 // applyUntilFailure applies enough data to hit an injected disk failure.
-func applyUntilFailure(s *Store) {
+func applyUntilFailure(s *pebbleStore) {
 	from := s.Applied().Index
 	for i := range uint64(100_000) {
 		s.Apply([]eventlog.Entry{{Index: from + i + 1, Term: 1, Data: logtest.AddTo(1, strings.Repeat("x", 1000))}})
@@ -139,7 +139,7 @@ func TestPowerLoss(t *testing.T) {
 		r := rand.New(rand.NewPCG(seed, 4))
 		fs := vfs.NewCrashableMem()
 		for at := 0; at < len(entries); {
-			s, err := Open(config(fs))
+			s, err := openStore(config(fs))
 			if err != nil {
 				t.Fatalf("seed %d: %v", seed, err)
 			}

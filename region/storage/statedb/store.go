@@ -1,8 +1,10 @@
 package statedb
 
 import (
+	"context"
 	"errors"
 	"fmt"
+	"iter"
 	"log/slog"
 	"math/rand/v2"
 	"strings"
@@ -15,11 +17,6 @@ import (
 	"github.com/meridian-kms/meridian/eventlog"
 	"github.com/meridian-kms/meridian/internal/wake"
 	"github.com/meridian-kms/meridian/keyengine/rows"
-)
-
-var (
-	_ eventlog.StateMachine = (*Store)(nil)
-	_ rows.Reader           = (*Store)(nil)
 )
 
 // Config holds the parameters of [Open].
@@ -69,7 +66,33 @@ type Change struct {
 
 // Store holds a Region's state on this node. It is safe for concurrent use, except that the
 // eventlog.StateMachine methods follow that interface's rules.
-type Store struct {
+//
+// Store and [View] are interfaces only to hide Pebble: the compiler builds Pebble's generic types again in every
+// package that can reach one through a field. The methods are documented where they are implemented.
+type Store interface {
+	eventlog.StateMachine
+	rows.Reader
+
+	View() View
+	Meta() Meta
+	StateHash() eventlog.StateHash
+	ReadableSeq() uint64
+	Stats() Stats
+
+	Born() int64
+	Event(seq uint64) (Stored, bool)
+	Events(from uint64) iter.Seq[Stored]
+	History(past ArchiveReader, from uint64) iter.Seq2[Stored, error]
+
+	WaitApplied(ctx context.Context, seq uint64) error
+	WaitIndex(ctx context.Context, index uint64) error
+
+	Checkpoint(dir string) error
+	Hurry()
+	Close() error
+}
+
+type pebbleStore struct {
 	cfg       Config
 	dir       stateDir
 	fs        *failStopFS // the same value as cfg.FS
@@ -87,7 +110,15 @@ type Store struct {
 
 // Open opens the store in cfg.Dir, creating it if necessary. It rejects data that is damaged, has a newer
 // format or belongs to another cluster or Region, and then leaves every file as it was.
-func Open(cfg Config) (*Store, error) {
+func Open(cfg Config) (Store, error) {
+	s, err := openStore(cfg)
+	if err != nil {
+		return nil, err
+	}
+	return s, nil
+}
+
+func openStore(cfg Config) (*pebbleStore, error) {
 	s, err := newStore(cfg)
 	if err != nil {
 		return nil, fmt.Errorf("open state: %w", err)
@@ -106,7 +137,7 @@ func Open(cfg Config) (*Store, error) {
 
 // newStore validates cfg, fills in its defaults and returns a Store with no database open yet. It
 // wraps the file system so that I/O errors are fatal once the Store is open.
-func newStore(cfg Config) (*Store, error) {
+func newStore(cfg Config) (*pebbleStore, error) {
 	switch {
 	case cfg.Dir == "" || cfg.ClusterID == "" || cfg.Region == "":
 		return nil, errors.New("invalid config: Dir, ClusterID and Region are required")
@@ -126,7 +157,7 @@ func newStore(cfg Config) (*Store, error) {
 	if cfg.CacheBytes == 0 {
 		cfg.CacheBytes = 24 << 20 // a smaller cache makes lookups of missing rows reload index and filter blocks
 	}
-	s := &Store{cache: pebble.NewCache(cfg.CacheBytes)}
+	s := &pebbleStore{cache: pebble.NewCache(cfg.CacheBytes)}
 	fatal := func(err error) error { return s.fatal(fmt.Errorf("state disk I/O: %w", err)) }
 	s.fs = &failStopFS{FS: cfg.FS, root: cfg.FS.PathJoin(cfg.Dir), fatal: fatal}
 	cfg.FS = s.fs
@@ -135,7 +166,7 @@ func newStore(cfg Config) (*Store, error) {
 }
 
 // load opens the named database, which has passed inspection, or creates one if name is empty.
-func (s *Store) load(name string) error {
+func (s *pebbleStore) load(name string) error {
 	if err := s.dir.prepare(); err != nil {
 		return err
 	}
@@ -175,13 +206,13 @@ func (s *Store) load(name string) error {
 }
 
 // initialMeta returns the metadata of an empty store.
-func (s *Store) initialMeta() Meta {
+func (s *pebbleStore) initialMeta() Meta {
 	m := Meta{ClusterID: s.cfg.ClusterID, Region: s.cfg.Region, Life: s.cfg.Life}
 	m.Chain = chainStart(m.ClusterID, m.Region, m.Life)
 	return m
 }
 
-func (s *Store) create() error {
+func (s *pebbleStore) create() error {
 	name, err := s.dir.next()
 	if err != nil {
 		return err
@@ -205,11 +236,11 @@ func (s *Store) create() error {
 
 // Hurry makes a snapshot in progress skip its slow recomputation of the state digest. Call it
 // before shutdown, which waits for that snapshot.
-func (s *Store) Hurry() { s.current.Load().skipAudit.Store(true) }
+func (s *pebbleStore) Hurry() { s.current.Load().skipAudit.Store(true) }
 
 // Close waits for all views and snapshots to be released and then closes the database. The store
 // must not be used once Close has been called.
-func (s *Store) Close() error {
+func (s *pebbleStore) Close() error {
 	var err error
 	s.closeOnce.Do(func() {
 		g := s.current.Load()
@@ -226,24 +257,28 @@ func (s *Store) Close() error {
 }
 
 // Meta returns the store's identity and applied position.
-func (s *Store) Meta() Meta { return *s.meta.Load() }
+func (s *pebbleStore) Meta() Meta { return *s.meta.Load() }
+
+// ReadableSeq returns an upper bound on the sequence number of any record whose rows were readable at the
+// time of the call. It may include the batch that is being committed, which is applied shortly.
+func (s *pebbleStore) ReadableSeq() uint64 { return max(s.writing.Load(), s.meta.Load().Seq) }
 
 // StateHash returns the digest of the latest state, which a leader embeds in log records so that
 // followers can detect divergence.
-func (s *Store) StateHash() eventlog.StateHash {
+func (s *pebbleStore) StateHash() eventlog.StateHash {
 	m := s.Meta()
 	return eventlog.StateHash{Seq: m.Seq, Digest: m.Digest}
 }
 
 // Applied returns the position of the last applied log entry. It implements eventlog.StateMachine.
-func (s *Store) Applied() eventlog.Position { return s.meta.Load().Position() }
+func (s *pebbleStore) Applied() eventlog.Position { return s.meta.Load().Position() }
 
 // fail reports err to Config.Fatal. It never returns: if Fatal returns, fail panics.
-func (s *Store) fail(op string, err error) {
+func (s *pebbleStore) fail(op string, err error) {
 	panic(s.fatal(fmt.Errorf("%s: %w", op, err)))
 }
 
-func (s *Store) fatal(err error) error {
+func (s *pebbleStore) fatal(err error) error {
 	s.fatalOnce.Do(func() { s.cfg.Fatal(oneLine{err}) })
 	return err
 }

@@ -26,14 +26,14 @@ func config(fs vfs.FS) Config {
 	}
 }
 
-func open(t testing.TB, fs vfs.FS) *Store {
+func open(t testing.TB, fs vfs.FS) *pebbleStore {
 	t.Helper()
 	return openWith(t, config(fs))
 }
 
-func openWith(t testing.TB, c Config) *Store {
+func openWith(t testing.TB, c Config) *pebbleStore {
 	t.Helper()
-	s, err := Open(c)
+	s, err := openStore(c)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -84,7 +84,7 @@ func history(seed uint64, n int) []eventlog.Entry {
 }
 
 // apply applies entries in randomly sized batches.
-func apply(s *Store, entries []eventlog.Entry, r *rand.Rand) (results []eventlog.Result) {
+func apply(s *pebbleStore, entries []eventlog.Entry, r *rand.Rand) (results []eventlog.Result) {
 	for len(entries) > 0 {
 		n := 1 + r.IntN(min(len(entries), 7))
 		results = append(results, s.Apply(entries[:n])...)
@@ -121,7 +121,7 @@ func TestApply(t *testing.T) {
 	r := rand.New(rand.NewPCG(3, 3))
 	var got []eventlog.Result
 	for at := 0; at < len(entries); {
-		s, err := Open(config(fs))
+		s, err := openStore(config(fs))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -282,7 +282,7 @@ func TestOpenRejectsIncompatibleStore(t *testing.T) {
 		{"no region", nil, func(c *Config) { c.Region = "" }, "are required"},
 	} {
 		fs := vfs.NewMem()
-		s, err := Open(config(fs))
+		s, err := openStore(config(fs))
 		if err == nil {
 			err = s.Close()
 		}
@@ -296,7 +296,7 @@ func TestOpenRejectsIncompatibleStore(t *testing.T) {
 		if c.change != nil {
 			c.change(&cfg)
 		}
-		if s, err := Open(cfg); err == nil || !strings.Contains(err.Error(), c.wantText) {
+		if s, err := openStore(cfg); err == nil || !strings.Contains(err.Error(), c.wantText) {
 			t.Errorf("%s: Open returned %v, want an error with %q", c.name, err, c.wantText)
 			if err == nil {
 				s.Close()
@@ -309,7 +309,7 @@ func TestOpenRejectsIncompatibleStore(t *testing.T) {
 // advances.
 func TestOnApplyOrdering(t *testing.T) {
 	var (
-		s    *Store
+		s    *pebbleStore
 		seen []Change
 	)
 	c := config(vfs.NewMem())
@@ -345,7 +345,7 @@ func TestView(t *testing.T) {
 	s := open(t, vfs.NewMem())
 	entries := history(4, 100)
 	s.Apply(entries[:50])
-	v := s.View()
+	v := s.view()
 	defer v.Close()
 	before := dump(v)
 	s.Apply(entries[50:])

@@ -13,7 +13,7 @@ import (
 
 // checkTables verifies the checksums of all of g's tables. Pebble verifies a block only when it needs it, so
 // whether a start notices the damage would depend on what it happens to read.
-func (s *Store) checkTables(g *generation) error {
+func (s *pebbleStore) checkTables(g *generation) error {
 	levels, err := g.db.SSTables()
 	if err != nil {
 		return err

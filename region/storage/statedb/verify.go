@@ -43,7 +43,7 @@ func (r Report) OK() bool { return r.ChainOK && len(r.Problems) == 0 }
 // Checkpoint writes a consistent copy of the open store to dir, which must not exist. Use it to run
 // [Verify] on a live node. dir must be on the same disk, but outside the store's directory. A failure to write
 // there does not stop the store.
-func (s *Store) Checkpoint(dir string) error {
+func (s *pebbleStore) Checkpoint(dir string) error {
 	g := s.acquire()
 	defer g.unref()
 	if err := s.checkRoom(g); err != nil {
@@ -64,7 +64,7 @@ func (s *Store) Checkpoint(dir string) error {
 
 // checkRoom returns an error if a checkpoint would take disk space that the store needs for its next flush. A
 // checkpoint links the tables, but copies the write-ahead log.
-func (s *Store) checkRoom(g *generation) error {
+func (s *pebbleStore) checkRoom(g *generation) error {
 	usage, err := s.cfg.FS.GetDiskUsage(s.dir.root)
 	if err != nil {
 		return nil // the file system does not report its size

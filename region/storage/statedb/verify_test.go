@@ -80,7 +80,7 @@ func TestVerify(t *testing.T) {
 		{"position changed", change(metaKey(), meta(func(m *Meta) { m.Seq++ })), true, "the event log ends at record 5, but the state is at record 6"},
 	} {
 		fs := vfs.NewMem()
-		s, err := Open(config(fs))
+		s, err := openStore(config(fs))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -198,7 +198,7 @@ func golden(what string) string {
 func TestVerifyDetectsRewrittenHistory(t *testing.T) {
 	write := func(second string) (vfs.FS, ChainWitness) {
 		fs := vfs.NewMem()
-		s, err := Open(config(fs))
+		s, err := openStore(config(fs))
 		if err != nil {
 			t.Fatal(err)
 		}

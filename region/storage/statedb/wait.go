@@ -6,17 +6,17 @@ import (
 )
 
 // WaitApplied blocks until this node has applied the record numbered seq, or ctx is done.
-func (s *Store) WaitApplied(ctx context.Context, seq uint64) error {
+func (s *pebbleStore) WaitApplied(ctx context.Context, seq uint64) error {
 	return s.waitFor(ctx, func(m *Meta) bool { return m.Seq >= seq })
 }
 
 // WaitIndex blocks until this node has applied the Raft entry at index, or ctx is done. Barrier and
 // no-op entries never reach the store, so they do not advance its index.
-func (s *Store) WaitIndex(ctx context.Context, index uint64) error {
+func (s *pebbleStore) WaitIndex(ctx context.Context, index uint64) error {
 	return s.waitFor(ctx, func(m *Meta) bool { return m.Index >= index })
 }
 
-func (s *Store) waitFor(ctx context.Context, done func(*Meta) bool) error {
+func (s *pebbleStore) waitFor(ctx context.Context, done func(*Meta) bool) error {
 	for {
 		next := s.applied.Wait() // subscribe before checking, to avoid a lost wakeup
 		if done(s.meta.Load()) {

@@ -48,8 +48,7 @@ func (c *Cluster) syncClocks(ctx context.Context, names ...string) error {
 }
 
 // runClockSync advances each Region to the persisted clock offset as soon as it is reachable, until
-// ctx is canceled. A leader on another machine, or of release 1.10.0, needs that. It also clears the fence of a
-// Region that has returned.
+// ctx is canceled. A leader on another machine needs that. It also clears the fence of a Region that has returned.
 func (c *Cluster) runClockSync(ctx context.Context) {
 	type regionLife struct { // a recovery can return a Region to an earlier offset
 		name string

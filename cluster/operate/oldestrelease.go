@@ -22,7 +22,7 @@ import (
 
 // The oldest release beside which this binary runs is the previous one. Feature levels cannot enforce that, because
 // several releases share a level.
-const oldestMajor, oldestMinor = 1, 11
+const oldestMajor, oldestMinor = 1, 12
 
 // releaseVersion matches versions such as 1.9.0, v1.9.0 and 1.9.0+91b3d54d, but no commit or Go pseudo-version.
 var releaseVersion = regexp.MustCompile(`^v?(\d{1,9})\.(\d{1,9})\.\d+(?:\+[\w.-]*)?$`)

@@ -18,13 +18,13 @@ import (
 )
 
 func TestTooOld(t *testing.T) {
-	for _, version := range []string{"1.10.0", "v1.9.3", "1.2.0+91b3d54d-dirty", "0.11.0"} {
+	for _, version := range []string{"1.11.0", "v1.9.3", "1.2.0+91b3d54d-dirty", "0.11.0"} {
 		if !tooOld(version) {
 			t.Errorf("%q is accepted", version)
 		}
 	}
 	for _, version := range []string{
-		"1.11.0", "v1.12.0", "1.11.0+5c48481f", "2.0.0", "", "unknown", "(devel)", "91b3d54d", "123456789012",
+		"1.12.0", "v1.13.0", "1.12.0+80d9a74f", "2.0.0", "", "unknown", "(devel)", "91b3d54d", "123456789012",
 		"v0.0.0-20270105000000-61d121b0aaaa", "v1.9.1-0.20270105000000-61d121b0aaaa",
 	} {
 		if tooOld(version) {
@@ -146,8 +146,8 @@ func TestJoinedNodeChecksItsPeers(t *testing.T) {
 		peer     metrics.Identity
 		rejected bool
 	}{
-		{metrics.Identity{Node: "us-east-1/2", Version: "1.10.0"}, true},
-		{metrics.Identity{Node: "us-east-1/2", Version: "1.11.0"}, false},
+		{metrics.Identity{Node: "us-east-1/2", Version: "1.11.0"}, true},
+		{metrics.Identity{Node: "us-east-1/2", Version: "1.12.0"}, false},
 		{metrics.Identity{Node: "eu-west-1/1", Version: "1.9.0"}, false}, // of another cluster
 	} {
 		c.File.Regions[0].Nodes[1].KMS = serveMetrics(t, tt.peer)

@@ -167,8 +167,9 @@ func RunAdmission(ctx context.Context, load func() *Manager) {
 				m.Logf("%v", err)
 			}
 		}
-		for _, name := range m.File.Nodes() {
-			n, _ := m.File.Node(name)
+		polled := m.File // tryAdvance may replace m.File with one that lacks a node
+		for _, name := range polled.Nodes() {
+			n, _ := polled.Node(name)
 			if admitted[n.ID] {
 				continue
 			}

@@ -72,6 +72,21 @@ func TestSupervisorSkipsNodeThatChangedSinceItsPoll(t *testing.T) {
 	}
 }
 
+// Locking a Region for one node reloads cluster.json, which may no longer list the nodes that the poll has yet to visit.
+func TestSupervisorSurvivesRemovalDuringItsPoll(t *testing.T) {
+	inCluster(t, "1 2 3", func(t *testing.T, c *fakeCluster) {
+		c.dropMember("id-2")
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second+admissionInterval/2)
+		defer cancel()
+		RunAdmission(ctx, func() *Manager {
+			m := c.manager()
+			m.Cluster = changedBeforeLock{c, func(r *layout.Region) { r.Nodes = r.Nodes[:2] }}
+			return m
+		})
+		c.wantSteps(admitted)
+	})
+}
+
 // changedBeforeLock simulates a command that changes cluster.json just before a Manager takes the lock.
 type changedBeforeLock struct {
 	*fakeCluster

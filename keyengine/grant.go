@@ -197,12 +197,12 @@ func grantOperations(in []kmsapi.GrantOperation, spec keyspec.Spec, usage string
 // key usage.
 func grantableOperations(class keyspec.Class, usage string) []string {
 	all := grantOperationNames
-	return slices.DeleteFunc(all[:], func(op string) bool { return !grantable(op, class, usage) })
+	return slices.DeleteFunc(all[:], func(op string) bool { return !Grantable(op, class, usage) })
 }
 
-// grantable reports whether a grant may include op for a key of this class (symmetric, asymmetric
+// Grantable reports whether a grant may include op for a key of this class (symmetric, asymmetric
 // or HMAC) and key usage.
-func grantable(op string, class keyspec.Class, usage string) bool {
+func Grantable(op string, class keyspec.Class, usage string) bool {
 	switch op {
 	case "DescribeKey", "CreateGrant", "RetireGrant":
 		return true

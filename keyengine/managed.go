@@ -166,8 +166,8 @@ func (v *View) withPredefined(account string) *View {
 	return NewView(overlay, v.place)
 }
 
-// customerManagedOnly reports whether op is forbidden on AWS managed keys.
-func customerManagedOnly(op string) bool {
+// CustomerManagedOnly reports whether op is forbidden on AWS managed keys.
+func CustomerManagedOnly(op string) bool {
 	switch op {
 	case "EnableKey", "DisableKey", "ScheduleKeyDeletion", "CancelKeyDeletion", "UpdateKeyDescription", "PutKeyPolicy",
 		"TagResource", "UntagResource", "CreateAlias", "UpdateAlias", "ReplicateKey", "UpdatePrimaryRegion",
@@ -180,7 +180,7 @@ func customerManagedOnly(op string) bool {
 
 // checkOwner rejects operations that would modify an AWS managed key.
 func (t *target) checkOwner(op string) error {
-	if !customerManagedOnly(op) || !t.managed() {
+	if !CustomerManagedOnly(op) || !t.managed() {
 		return nil
 	}
 	return apiError(kmsapi.AccessDeniedException, "%s is an AWS managed key: kms:%s is not allowed.", t.arn, op)

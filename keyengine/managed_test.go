@@ -194,7 +194,7 @@ func TestEveryWriteIsClassifiedForManagedKeys(t *testing.T) {
 	for op := range kmsapi.Operations() {
 		forbidden, listed := keyengine.CustomerManagedOnly(op.Name), unrestricted[op.Name] != ""
 		if op.Mutating() && forbidden == listed {
-			t.Errorf("%s must be either in customerManagedOnly or in this test's list", op.Name)
+			t.Errorf("%s must be either in CustomerManagedOnly or in this test's list", op.Name)
 		}
 	}
 }

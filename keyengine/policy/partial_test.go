@@ -1,10 +1,12 @@
-package policy
+package policy_test
 
 import (
 	"fmt"
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/meridian-kms/meridian/keyengine/policy"
 )
 
 func TestEvaluatePartial(t *testing.T) {
@@ -27,15 +29,15 @@ func TestEvaluatePartial(t *testing.T) {
 		{[]string{fmt.Sprintf(ifVPC, "Deny", never), always}, true, nil},
 		{[]string{variable, always}, true, []string{"aws:sourcevpc"}},
 	} {
-		doc, err := Parse(`{"Version":"2012-10-17","Statement":[` + strings.Join(c.statements, ",") + `]}`)
+		doc, err := policy.Parse(`{"Version":"2012-10-17","Statement":[` + strings.Join(c.statements, ",") + `]}`)
 		if err != nil {
 			t.Fatal(err)
 		}
-		r := &Request{
-			Principal: &Principal{Kind: User, Account: "1"}, Action: "kms:Decrypt",
-			Resource: Resource{ARN: "arn:aws:kms:us-east-1:1:key/k", Account: "1"},
+		r := &policy.Request{
+			Principal: &policy.Principal{Kind: policy.User, Account: "1"}, Action: "kms:Decrypt",
+			Resource: policy.Resource{ARN: "arn:aws:kms:us-east-1:1:key/k", Account: "1"},
 		}
-		d, missing := EvaluatePartial(r, &Policies{Resource: doc}, func(key string) bool { return key == "aws:sourcevpc" })
+		d, missing := policy.EvaluatePartial(r, &policy.Policies{Resource: doc}, func(key string) bool { return key == "aws:sourcevpc" })
 		if d.Allowed != c.allowed || !slices.Equal(missing, c.missing) {
 			t.Errorf("%s: allowed is %t, and %q is missing", c.statements, d.Allowed, missing)
 		}
@@ -43,14 +45,14 @@ func TestEvaluatePartial(t *testing.T) {
 }
 
 func TestClassifier(t *testing.T) {
-	doc, err := ParseIdentity(`{"Version":"2012-10-17","Statement":{"Effect":"Allow","Action":"*",
+	doc, err := policy.ParseIdentity(`{"Version":"2012-10-17","Statement":{"Effect":"Allow","Action":"*",
 		"Resource":"arn:aws:kms:*:*:key/${x:InResource}","Condition":{
 		"StringEquals":{"x:Equal":["a","b"],"x:Compared":"${x:Variable}"},
 		"StringLike":{"x:Like":["a*","*z"]},"NumericLessThan":{"x:Number":"5"},"Null":{"x:Present":"false"}}}}`)
 	if err != nil {
 		t.Fatal(err)
 	}
-	c := Classifier{}
+	c := policy.Classifier{}
 	c.Add(doc.Tests()...)
 	for key, want := range map[string]int{ // the number of classes among the values below
 		"x:equal": 3, "X:LIKE": 4, "x:number": 2, "x:present": 1,

@@ -40,7 +40,7 @@ func (f *File) accept(ctx context.Context, c *client.Client) (postponed bool, er
 	if err != nil {
 		return false, err
 	}
-	leaders, policies := &leaders{client: c}, canonicalPolicies{}
+	leaders, policies := NewLeaderCache(c), canonicalPolicies{}
 	var rejected []string
 	changed := false
 	for i := 0; i < len(f.Keys) && len(rejected) < maxRejected; i++ {
@@ -92,7 +92,7 @@ type edit struct {
 var errUnfinished = errors.New("an earlier run did not finish the key")
 
 // ignored returns the names of the edited settings in which the key differs from its entry.
-func (e *edit) ignored(ctx context.Context, l *leaders) (names []string, err error) {
+func (e *edit) ignored(ctx context.Context, l *LeaderCache) (names []string, err error) {
 	stored, known, err := e.readKey(ctx, l)
 	switch {
 	case err != nil || !known: // seeding will create it
@@ -130,7 +130,7 @@ func (e *edit) ignored(ctx context.Context, l *leaders) (names []string, err err
 // readKey returns the key in each Region that has it, of those that the entry lists or listed. known is also true if
 // one of them has deleted it.
 func (e *edit) readKey(
-	ctx context.Context, l *leaders,
+	ctx context.Context, l *LeaderCache,
 ) (stored map[string]adminapi.KeySettings, known bool, err error) {
 	query := adminapi.SettingsQuery{Account: e.key.Account, KeyID: e.key.ID, Materials: e.editedMaterials()}
 	stored = map[string]adminapi.KeySettings{}
@@ -139,7 +139,7 @@ func (e *edit) readKey(
 			continue
 		}
 		var key adminapi.KeySettings
-		err := l.do(ctx, region, func(ctx context.Context, leader *adminapi.Client) (err error) {
+		err := l.Do(ctx, region, func(ctx context.Context, leader *adminapi.Client) (err error) {
 			key, err = leader.KeySettings(ctx, query)
 			return err
 		})

@@ -20,7 +20,7 @@ import (
 
 // seeder creates one seed key, acting as the root user of the key's account.
 type seeder struct {
-	leaders  *leaders
+	leaders  *LeaderCache
 	replicas *replicaWaits
 	account  string
 	note     func(format string, args ...any)
@@ -44,7 +44,7 @@ func (s seeder) call(ctx context.Context, region, operation string, in, out any)
 	}
 	request := adminapi.Call{Account: s.account, Operation: operation, Input: input, Seeding: true}
 	var resp adminapi.CallResponse
-	err = s.leaders.do(ctx, region, func(ctx context.Context, leader *adminapi.Client) (err error) {
+	err = s.leaders.Do(ctx, region, func(ctx context.Context, leader *adminapi.Client) (err error) {
 		resp, err = leader.Call(ctx, request)
 		return err
 	})
@@ -283,7 +283,7 @@ func (s seeder) rotate(ctx context.Context, k *Key) error {
 
 func (s seeder) send(ctx context.Context, region string, request adminapi.SeedKey) (created bool, err error) {
 	var resp adminapi.Seeded
-	err = s.leaders.do(ctx, region, func(ctx context.Context, leader *adminapi.Client) (err error) {
+	err = s.leaders.Do(ctx, region, func(ctx context.Context, leader *adminapi.Client) (err error) {
 		resp, err = leader.SeedKey(ctx, request)
 		return err
 	})

@@ -13,7 +13,7 @@ const checkBatchBytes = 256 << 10
 // are finished and have their aliases. It checks many keys with one request.
 //
 // A key that cannot be checked counts as incomplete. Seeding it then finds the cause, or finds that it is complete.
-func completeKeys(ctx context.Context, leaders *leaders, keys []Key) []bool {
+func completeKeys(ctx context.Context, leaders *LeaderCache, keys []Key) []bool {
 	confirmed := make([]int, len(keys)) // the number of Regions in which each key is complete
 	batches := map[string]*checkBatch{}
 	add := func(i int, region string, aliases []string) {
@@ -42,7 +42,7 @@ func completeKeys(ctx context.Context, leaders *leaders, keys []Key) []bool {
 
 // A checkBatch collects the keys to check in one Region.
 type checkBatch struct {
-	leaders   *leaders
+	leaders   *LeaderCache
 	region    string
 	confirmed []int // by index in the file; see completeKeys
 	failed    bool  // the Region is not asked again, because each attempt can wait for an election
@@ -76,7 +76,7 @@ func (b *checkBatch) send(ctx context.Context) {
 	}
 
 	var complete []bool
-	err := b.leaders.do(ctx, b.region, func(ctx context.Context, leader *adminapi.Client) (err error) {
+	err := b.leaders.Do(ctx, b.region, func(ctx context.Context, leader *adminapi.Client) (err error) {
 		complete, err = leader.CheckSeeds(ctx, q)
 		return err
 	})

@@ -24,7 +24,7 @@ const (
 // lagExemptions exempts the keys whose replicas a run waits for from the lag profile, which can delay a
 // replica for hours, and forever if Region time is frozen. All other keys keep their delays.
 type lagExemptions struct {
-	leaders *leaders
+	leaders *LeaderCache
 
 	mu    sync.Mutex
 	keys  map[keyengine.Ref]bool
@@ -32,7 +32,7 @@ type lagExemptions struct {
 }
 
 // newLagExemptions returns nil if no lag profile delays replication. The methods of nil do nothing.
-func newLagExemptions(l *leaders) *lagExemptions {
+func newLagExemptions(l *LeaderCache) *lagExemptions {
 	settings, err := l.client.ReplicationSettings()
 	if err != nil || settings.Lag.Instant() {
 		return nil
@@ -55,7 +55,7 @@ func (e *lagExemptions) renew(ctx context.Context, k *Key) {
 		regions = append(regions, replica.Region)
 	}
 	for _, region := range regions {
-		_ = e.leaders.do(ctx, region, func(ctx context.Context, leader *adminapi.Client) error {
+		_ = e.leaders.Do(ctx, region, func(ctx context.Context, leader *adminapi.Client) error {
 			e.mu.Lock()
 			e.keys[ref] = true
 			e.nodes[leader] = region
@@ -88,7 +88,7 @@ func (e *lagExemptions) pollBacklogs(ctx context.Context, previous converge.Roun
 	round := converge.Round{}
 	for _, region := range slices.Compact(slices.Sorted(maps.Values(e.nodes))) {
 		round[region] = nil // until it reports
-		_ = e.leaders.do(ctx, region, func(ctx context.Context, leader *adminapi.Client) error {
+		_ = e.leaders.Do(ctx, region, func(ctx context.Context, leader *adminapi.Client) error {
 			report, err := converge.Fetch(ctx, leader, previous[region])
 			if err != nil {
 				return err

@@ -20,17 +20,20 @@ const (
 	requestTimeout = 2 * time.Minute  // allows for generating an RSA key on a busy machine
 )
 
-// leaders caches the Raft leader of each Region, because a lookup costs a request to every node. It
+// A LeaderCache keeps the Raft leader of each Region, because a lookup costs a request to every node. It
 // is safe for concurrent use.
-type leaders struct {
+type LeaderCache struct {
 	client  *client.Client
 	cache   sync.Map // Region name to *adminapi.Client
 	lookups singleflight.Group
 }
 
-// do calls send with the leader of a Region. If the node is no longer the leader, do looks up the
+// NewLeaderCache returns an empty cache.
+func NewLeaderCache(c *client.Client) *LeaderCache { return &LeaderCache{client: c} }
+
+// Do calls send with the leader of a Region. If the node is no longer the leader, Do looks up the
 // leader again and retries. It never repeats a request that may have taken effect.
-func (l *leaders) do(ctx context.Context, region string, send func(context.Context, *adminapi.Client) error) error {
+func (l *LeaderCache) Do(ctx context.Context, region string, send func(context.Context, *adminapi.Client) error) error {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	r, err := l.client.Region(region)
@@ -52,7 +55,7 @@ func (l *leaders) do(ctx context.Context, region string, send func(context.Conte
 	}
 }
 
-func (l *leaders) find(ctx context.Context, r *layout.Region) (*adminapi.Client, error) {
+func (l *LeaderCache) find(ctx context.Context, r *layout.Region) (*adminapi.Client, error) {
 	if cached, ok := l.cache.Load(r.Name); ok {
 		return cached.(*adminapi.Client), nil
 	}

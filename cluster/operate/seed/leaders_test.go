@@ -1,6 +1,7 @@
 package seed_test
 
 import (
+	"context"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -15,10 +16,10 @@ import (
 func TestLeaderIsLookedUpAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := bubbletest.New(t, bubbletest.Options{Options: operate.Options{Regions: []string{east}, Nodes: 3}})
-		do := seed.LeaderCache(c.Client())
+		leaders := seed.NewLeaderCache(c.Client())
 		write := func() error {
-			return do(t.Context(), east, func(leader *adminapi.Client) error {
-				resp, err := leader.Call(t.Context(), adminapi.Call{Account: seed.DefaultAccount, Operation: "CreateKey", Input: []byte("{}")})
+			return leaders.Do(t.Context(), east, func(ctx context.Context, leader *adminapi.Client) error {
+				resp, err := leader.Call(ctx, adminapi.Call{Account: seed.DefaultAccount, Operation: "CreateKey", Input: []byte("{}")})
 				if resp.Fault != nil {
 					return resp.Fault
 				}

@@ -2,6 +2,7 @@ package seed_test
 
 import (
 	"bytes"
+	"context"
 	"crypto/ecdsa"
 	"crypto/ed25519"
 	"crypto/elliptic"
@@ -90,7 +91,7 @@ func TestEveryBackingKeyDecrypts(t *testing.T) {
 func TestRepeatedRotationDoesNothing(t *testing.T) {
 	withBackingKeys(t, []int{1, 2}, func(t *testing.T, c *bubbletest.Cluster) {
 		again := adminapi.SeedKey{Account: seed.DefaultAccount, KeyID: rotatedKey, Material: make([]byte, 32), Rotation: 1}
-		kmstest.OK(t, seed.LeaderCache(c.Client())(t.Context(), east, func(leader *adminapi.Client) error {
+		kmstest.OK(t, seed.NewLeaderCache(c.Client()).Do(t.Context(), east, func(_ context.Context, leader *adminapi.Client) error {
 			_, err := leader.SeedKey(t.Context(), again)
 			return err
 		}))

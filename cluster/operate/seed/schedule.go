@@ -32,7 +32,7 @@ func (f *File) Apply(ctx context.Context, c *client.Client) (s Summary, err erro
 	if c.File.Fixed.IDs != "" { // the cluster generates reproducible IDs, which depend on the order of requests
 		workers = 1
 	}
-	leaders := &leaders{client: c} // a cache of each Region's Raft leader
+	leaders := NewLeaderCache(c)
 	replicas := &replicaWaits{lag: newLagExemptions(leaders)}
 	results := make([]struct {
 		done, created bool
@@ -53,7 +53,7 @@ func (f *File) Apply(ctx context.Context, c *client.Client) (s Summary, err erro
 		return r.done
 	}
 	// Each key waits for the earlier keys with which it conflicts. After a failure, the rest are not started.
-	schedule(workers, dependencies(f.Keys), seedOne)
+	Schedule(workers, Dependencies(f.Keys), seedOne)
 
 	for i, r := range results {
 		for _, note := range r.notes {
@@ -72,11 +72,11 @@ func (f *File) Apply(ctx context.Context, c *client.Client) (s Summary, err erro
 	return s, err
 }
 
-// dependencies returns, for each key, the indexes of earlier keys that must be seeded first because
+// Dependencies returns, for each key, the indexes of earlier keys that must be seeded first because
 // they have the same ID or an alias in common. Parse rejects duplicates, but filling in the default
 // Region or account can introduce them. Keys that need RSA key generation also run one after
 // another, because a node generates RSA keys serially and throttles a long queue.
-func dependencies(keys []Key) [][]int {
+func Dependencies(keys []Key) [][]int {
 	type name struct{ account, region, resource string }
 	lastUser := map[name]int{}
 	after := make([][]int, len(keys))
@@ -113,10 +113,10 @@ func (k *Key) generatesRSA() bool {
 	return k.Material == nil && strings.HasPrefix(spec(k), "RSA_")
 }
 
-// schedule calls run for each index of after, on at most the given number of goroutines. Job i runs
+// Schedule calls run for each index of after, on at most the given number of goroutines. Job i runs
 // once the earlier jobs in after[i] have succeeded. A failure keeps new jobs from starting, but
 // every job before the first failed one runs, so that job is the same as in a serial run.
-func schedule(workers int, after [][]int, run func(i int) (ok bool)) {
+func Schedule(workers int, after [][]int, run func(i int) (ok bool)) {
 	finished, succeeded := make([]chan struct{}, len(after)), make([]bool, len(after))
 	for i := range finished {
 		finished[i] = make(chan struct{})

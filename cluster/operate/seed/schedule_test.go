@@ -1,4 +1,4 @@
-package seed
+package seed_test
 
 import (
 	"cmp"
@@ -9,12 +9,13 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/meridian-kms/meridian/cluster/operate/seed"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
 func TestDependencies(t *testing.T) {
-	keys := []Key{
-		{Account: "1", Region: "east", ID: "a", Aliases: []string{"alias/x"}, Replicas: []Replica{{Region: "west", Aliases: []string{"alias/y"}}}},
+	keys := []seed.Key{
+		{Account: "1", Region: "east", ID: "a", Aliases: []string{"alias/x"}, Replicas: []seed.Replica{{Region: "west", Aliases: []string{"alias/y"}}}},
 		{Account: "2", Region: "east", ID: "a", Aliases: []string{"alias/x"}},
 		{Account: "1", Region: "west", ID: "b", Aliases: []string{"alias/x", "alias/x"}},
 		{Account: "1", Region: "west", ID: "c", Aliases: []string{"alias/y"}},
@@ -26,7 +27,7 @@ func TestDependencies(t *testing.T) {
 	for i := range keys {
 		keys[i].Create = cmp.Or(keys[i].Create, new(kmsapi.CreateKeyRequest))
 	}
-	if got, want := dependencies(keys), [][]int{nil, nil, nil, {0}, {0, 3}, nil, nil, {5}}; !reflect.DeepEqual(got, want) {
+	if got, want := seed.Dependencies(keys), [][]int{nil, nil, nil, {0}, {0, 3}, nil, nil, {5}}; !reflect.DeepEqual(got, want) {
 		t.Errorf("got %v, want %v", got, want)
 	}
 }
@@ -54,7 +55,7 @@ func TestSchedule(t *testing.T) {
 				}
 				var mu sync.Mutex
 				var got []int
-				schedule(test.workers, after, func(i int) bool {
+				seed.Schedule(test.workers, after, func(i int) bool {
 					time.Sleep(test.seconds[i] * time.Second)
 					mu.Lock()
 					defer mu.Unlock()

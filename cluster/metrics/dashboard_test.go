@@ -14,6 +14,9 @@ import (
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
+// reference is the manual page that lists the metrics. Package integration checks it against real nodes.
+const reference = "../../docs/metrics.md"
+
 // grafanaDashboard holds the fields of the dashboard's JSON that the tests check.
 type grafanaDashboard struct {
 	Title  string

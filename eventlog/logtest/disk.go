@@ -10,28 +10,30 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-var (
-	_ raft.LogStore    = (*Disk)(nil)
-	_ raft.StableStore = (*Disk)(nil)
-)
-
 // Disk implements Raft's log store and stable store on a vfs.FS, so that tests can simulate power
-// loss. The production store, raft-boltdb, needs a real file to mmap.
-type Disk struct {
+// loss. The production store, raft-boltdb, needs a real file to mmap. It is an interface to hide Pebble's
+// generic types, which every package that uses it would otherwise compile again.
+type Disk interface {
+	raft.LogStore
+	raft.StableStore
+	Close() error
+}
+
+type pebbleDisk struct {
 	db   *pebble.DB
 	sync *pebble.WriteOptions
 }
 
 // OpenDisk opens or creates a Disk. If synced is false, writes are acknowledged without fsync,
 // which violates Raft's durability requirement; use it to prove that a test detects data loss.
-func OpenDisk(fs vfs.FS, dir string, synced bool) (*Disk, error) {
+func OpenDisk(fs vfs.FS, dir string, synced bool) (Disk, error) {
 	db, err := pebble.Open(dir, &pebble.Options{
 		FS: fs, Logger: discardLogger{}, MemTableSize: 64 << 10, FormatMajorVersion: pebble.FormatTableFormatV6,
 	})
 	if err != nil {
 		return nil, fmt.Errorf("open disk: %w", err)
 	}
-	d := &Disk{db: db, sync: pebble.Sync}
+	d := &pebbleDisk{db: db, sync: pebble.Sync}
 	if !synced {
 		d.sync = pebble.NoSync
 	}
@@ -39,15 +41,15 @@ func OpenDisk(fs vfs.FS, dir string, synced bool) (*Disk, error) {
 }
 
 // Close closes the underlying database.
-func (d *Disk) Close() error { return d.db.Close() }
+func (d *pebbleDisk) Close() error { return d.db.Close() }
 
 // FirstIndex implements raft.LogStore.
-func (d *Disk) FirstIndex() (uint64, error) { return d.edge((*pebble.Iterator).First) }
+func (d *pebbleDisk) FirstIndex() (uint64, error) { return d.edge((*pebble.Iterator).First) }
 
 // LastIndex implements raft.LogStore.
-func (d *Disk) LastIndex() (uint64, error) { return d.edge((*pebble.Iterator).Last) }
+func (d *pebbleDisk) LastIndex() (uint64, error) { return d.edge((*pebble.Iterator).Last) }
 
-func (d *Disk) edge(move func(*pebble.Iterator) bool) (index uint64, err error) {
+func (d *pebbleDisk) edge(move func(*pebble.Iterator) bool) (index uint64, err error) {
 	it, err := d.db.NewIter(&pebble.IterOptions{LowerBound: []byte("l"), UpperBound: []byte("m")})
 	if err != nil {
 		return 0, err
@@ -59,7 +61,7 @@ func (d *Disk) edge(move func(*pebble.Iterator) bool) (index uint64, err error) 
 }
 
 // GetLog implements raft.LogStore.
-func (d *Disk) GetLog(index uint64, log *raft.Log) error {
+func (d *pebbleDisk) GetLog(index uint64, log *raft.Log) error {
 	v, err := d.read(entryKey(index))
 	if errors.Is(err, pebble.ErrNotFound) {
 		return raft.ErrLogNotFound
@@ -72,10 +74,10 @@ func (d *Disk) GetLog(index uint64, log *raft.Log) error {
 }
 
 // StoreLog implements raft.LogStore.
-func (d *Disk) StoreLog(log *raft.Log) error { return d.StoreLogs([]*raft.Log{log}) }
+func (d *pebbleDisk) StoreLog(log *raft.Log) error { return d.StoreLogs([]*raft.Log{log}) }
 
 // StoreLogs implements raft.LogStore.
-func (d *Disk) StoreLogs(logs []*raft.Log) error {
+func (d *pebbleDisk) StoreLogs(logs []*raft.Log) error {
 	b := d.db.NewBatch()
 	for _, l := range logs {
 		v := append(binary.BigEndian.AppendUint64(nil, l.Term), byte(l.Type))
@@ -87,15 +89,15 @@ func (d *Disk) StoreLogs(logs []*raft.Log) error {
 }
 
 // DeleteRange implements raft.LogStore.
-func (d *Disk) DeleteRange(first, last uint64) error {
+func (d *pebbleDisk) DeleteRange(first, last uint64) error {
 	return d.db.DeleteRange(entryKey(first), entryKey(last+1), d.sync)
 }
 
 // Set implements raft.StableStore.
-func (d *Disk) Set(key, value []byte) error { return d.db.Set(stableKey(key), value, d.sync) }
+func (d *pebbleDisk) Set(key, value []byte) error { return d.db.Set(stableKey(key), value, d.sync) }
 
 // Get implements raft.StableStore.
-func (d *Disk) Get(key []byte) ([]byte, error) {
+func (d *pebbleDisk) Get(key []byte) ([]byte, error) {
 	v, err := d.read(stableKey(key))
 	if errors.Is(err, pebble.ErrNotFound) {
 		return nil, errors.New("not found") // hashicorp/raft matches on this exact text
@@ -104,12 +106,12 @@ func (d *Disk) Get(key []byte) ([]byte, error) {
 }
 
 // SetUint64 implements raft.StableStore.
-func (d *Disk) SetUint64(key []byte, value uint64) error {
+func (d *pebbleDisk) SetUint64(key []byte, value uint64) error {
 	return d.Set(key, binary.BigEndian.AppendUint64(nil, value))
 }
 
 // GetUint64 implements raft.StableStore.
-func (d *Disk) GetUint64(key []byte) (uint64, error) {
+func (d *pebbleDisk) GetUint64(key []byte) (uint64, error) {
 	v, err := d.Get(key)
 	if err != nil {
 		return 0, err
@@ -117,7 +119,7 @@ func (d *Disk) GetUint64(key []byte) (uint64, error) {
 	return binary.BigEndian.Uint64(v), nil
 }
 
-func (d *Disk) read(key []byte) ([]byte, error) {
+func (d *pebbleDisk) read(key []byte) ([]byte, error) {
 	v, closer, err := d.db.Get(key)
 	if err != nil {
 		return nil, err

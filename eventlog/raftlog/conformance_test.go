@@ -18,7 +18,7 @@ import (
 type server struct {
 	addr  string
 	fs    *vfs.MemFS
-	disk  *logtest.Disk
+	disk  logtest.Disk
 	state statedb.Store
 	log   *raftlog.Log
 }

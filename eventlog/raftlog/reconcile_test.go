@@ -137,8 +137,8 @@ type fakeLeader struct {
 	to     raft.ServerAddress
 	header raft.RPCHeader
 	state  statedb.Store // the follower's state machine
-	disk   *logtest.Disk  // the follower's log store
-	files  vfs.FS         // holds the follower's directory "snapshots"
+	disk   logtest.Disk  // the follower's log store
+	files  vfs.FS        // holds the follower's directory "snapshots"
 
 	log         *raftlog.Log  // the follower
 	restoreTime time.Duration // how long the follower takes to restore a snapshot

@@ -60,7 +60,7 @@ func TestStart(t *testing.T) {
 			}
 		}
 	}
-	disk := func(fs *vfs.MemFS, f func(d *logtest.Disk) error) {
+	disk := func(fs *vfs.MemFS, f func(d logtest.Disk) error) {
 		d, err := logtest.OpenDisk(fs, "raft", true)
 		if err == nil {
 			err = errors.Join(f(d), d.Close())
@@ -93,13 +93,13 @@ func TestStart(t *testing.T) {
 		{
 			name: "log tail is lost", first: true, err: raftlog.ErrLostDisk, wantText: "the state is at",
 			corrupt: func(fs *vfs.MemFS) {
-				disk(fs, func(d *logtest.Disk) error { return d.DeleteRange(18, 1000) })
+				disk(fs, func(d logtest.Disk) error { return d.DeleteRange(18, 1000) })
 			},
 		},
 		{
 			name: "newer format", first: true, wantText: "the log has format 3, this program reads up to 2: written by a newer version",
 			corrupt: func(fs *vfs.MemFS) {
-				disk(fs, func(d *logtest.Disk) error { return d.SetUint64([]byte("meridian/format"), 3) })
+				disk(fs, func(d logtest.Disk) error { return d.SetUint64([]byte("meridian/format"), 3) })
 			},
 		},
 		{name: "another server's log", first: true, as: "n2", wantText: "log belongs to server n1, not to n2"},
@@ -107,7 +107,7 @@ func TestStart(t *testing.T) {
 		{
 			name: "interrupted migration from format 1", first: true, count: 20,
 			corrupt: func(fs *vfs.MemFS) {
-				disk(fs, func(d *logtest.Disk) error {
+				disk(fs, func(d logtest.Disk) error {
 					whole := new(raft.Log)
 					if err := errors.Join(d.GetLog(16, whole), downgradeToFormat1(d)); err != nil {
 						return err
@@ -119,7 +119,7 @@ func TestStart(t *testing.T) {
 		{
 			name: "a bit of an entry flipped", first: true, wantText: "read entry 16: checksum mismatch",
 			corrupt: func(fs *vfs.MemFS) {
-				disk(fs, func(d *logtest.Disk) error {
+				disk(fs, func(d logtest.Disk) error {
 					l := new(raft.Log)
 					err := d.GetLog(16, l)
 					l.Data[len(l.Data)/2] ^= 4
@@ -130,7 +130,7 @@ func TestStart(t *testing.T) {
 		{
 			name: "entry stored at the wrong index", first: true, wantText: "read entry 16: checksum mismatch",
 			corrupt: func(fs *vfs.MemFS) {
-				disk(fs, func(d *logtest.Disk) error {
+				disk(fs, func(d logtest.Disk) error {
 					l := new(raft.Log)
 					err := d.GetLog(15, l)
 					l.Index = 16
@@ -141,7 +141,7 @@ func TestStart(t *testing.T) {
 		{
 			name: "a bit of the vote flipped", first: true, wantText: "read LastVoteTerm: checksum mismatch",
 			corrupt: func(fs *vfs.MemFS) {
-				disk(fs, func(d *logtest.Disk) error {
+				disk(fs, func(d logtest.Disk) error {
 					v, err := d.Get([]byte("LastVoteTerm"))
 					v[7] ^= 1
 					return errors.Join(err, d.Set([]byte("LastVoteTerm"), v))
@@ -204,7 +204,7 @@ func TestStart(t *testing.T) {
 
 // downgradeToFormat1 converts a log to format 1 by removing the 4-byte checksum from each entry and
 // value.
-func downgradeToFormat1(d *logtest.Disk) error {
+func downgradeToFormat1(d logtest.Disk) error {
 	first, err1 := d.FirstIndex()
 	last, err2 := d.LastIndex()
 	err := errors.Join(err1, err2)

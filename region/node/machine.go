@@ -27,6 +27,8 @@ type Machine struct {
 	// Disk is the file system for the state store, which uses its "state" directory. If nil, the
 	// store is in Folder.
 	Disk vfs.FS
+	// SkipPreallocation keeps the state store from reserving disk space, which slows tests that start many nodes.
+	SkipPreallocation bool
 	// OnWrite, if set, is called before and after each Raft log write and each batch applied to the
 	// state store, and before a key ring file is renamed into place. Tests block in it to simulate
 	// a slow disk or to crash the node in the middle of a write.

@@ -16,7 +16,7 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster/gateway"
 	"github.com/meridian-kms/meridian/cluster/internal/process"
-	"github.com/meridian-kms/meridian/cluster/kmstest"
+	"github.com/meridian-kms/meridian/cluster/internal/testkit"
 	"github.com/meridian-kms/meridian/cluster/operate"
 	"github.com/meridian-kms/meridian/region/layout"
 )
@@ -80,7 +80,7 @@ const (
 // gateway's port. A file lock keeps other tests, in any process, out of the block until the test ends.
 func FreePort(t testing.TB, regions, nodes int) (port int) {
 	t.Helper()
-	kmstest.Eventually(t, "a block of ports is free", func() error {
+	testkit.Eventually(t, "a block of ports is free", func() error {
 		for _, n := range rand.Perm(len(portRanges) * blocks) {
 			port = portRanges[n/blocks] + n%blocks*blockPorts
 			path := filepath.Join(os.TempDir(), fmt.Sprintf("meridian-test-ports-%d", port))

@@ -52,7 +52,9 @@ type batch struct {
 	applied *eventlog.Record // for Change.Record
 }
 
-func (s *pebbleStore) begin(g *generation) *batch { return newBatch(g.db, g.liveReader(s.fail), s.Meta()) }
+func (s *pebbleStore) begin(g *generation) *batch {
+	return newBatch(g.db, g.liveReader(s.fail), s.Meta())
+}
 
 func newBatch(db *pebble.DB, r liveReader, m Meta) *batch {
 	before := rows.NewCache(r)

@@ -1,6 +1,7 @@
 #!/bin/sh
 # Builds DIR/meridian reproducibly for distribution, with its licence notices, and prints its system,
 # such as linux-amd64. GOOS and GOARCH select the system. make, pip and npm all build with this script.
+# MERIDIAN_PREBUILT names the DIR of an earlier call, which is then copied: one link serves several packages.
 #
 #   dist.sh DIR [VERSION]
 set -eu
@@ -14,6 +15,12 @@ dir=$(cd "$1" && pwd)
 cd "$(dirname "$0")/.."
 version=${2:-$(scripts/version.sh)}
 system=$("$go" env GOOS)-$("$go" env GOARCH)
+if [ -n "${MERIDIAN_PREBUILT:-}" ]; then
+  cp "$MERIDIAN_PREBUILT"/* "$dir"
+  echo "$system"
+  exit
+fi
+
 commit=$(scripts/commit.sh)
 ldflags="-s -w -buildid= -X main.version=$version -X github.com/meridian-kms/meridian/cluster/cli.commit=$commit"
 

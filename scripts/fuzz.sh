@@ -25,7 +25,7 @@ echo "fuzz.sh: $(wc -l <<<"$targets") targets, $time each"
 while read -r dir target; do
   # Without -fuzzminimizetime, minimizing one interesting input can use up the whole run.
   echo "fuzz.sh: $dir $target"
-  if go test -run '^$' -fuzz "^$target\$" -fuzztime "$time" -fuzzminimizetime 100x "./$dir" </dev/null >"$output" 2>&1; then
+  if go test -vet=off -run '^$' -fuzz "^$target\$" -fuzztime "$time" -fuzzminimizetime 100x "./$dir" </dev/null >"$output" 2>&1; then
     grep -E '^fuzz: elapsed' "$output" | tail -n 1 || true
   elif only_out_of_time "$output"; then
     echo "fuzz.sh: $target: time limit reached during an iteration; no failure found"

@@ -2,17 +2,12 @@
 # Runs `go test` in the current directory under gotestsum, which prints each package as it finishes, and ends with the
 # failures and the totals. scripts/testresults then records the outcomes, and prints how to rerun each failure.
 #
-#   gotest.sh ARGS...    the arguments of `go test`
+#   gotest.sh ARGS...    the arguments of `go test`; with -v, it prints the tests' logs too
 #   gotest.sh --install  only downloads and builds the tools, so that a later run needs no network
 set -euo pipefail
 root=$(cd "$(dirname "$0")/.." && pwd)
 
-# The tools are built with the same flags whatever the tests need, so they are built once.
-go_for_tools() {
-  CGO_ENABLED=0 GOFLAGS=$("$root/scripts/goflags.sh") go -C "$root" "$@"
-}
-
-gotestsum=$(go_for_tools tool -modfile=scripts/tools/go.mod -n gotestsum)
+gotestsum=$("$root/scripts/tools/install.sh" go gotestsum)
 if [ "${1:-}" = --install ]; then
   exit
 fi
@@ -26,7 +21,13 @@ disown "$ticker" # or the shell reports its end
 events=$(mktemp)
 trap 'kill "$ticker" 2>/dev/null || true; rm -f "$events"' EXIT
 
+format=pkgname
+if [[ " $* " == *" -v "* ]]; then
+  format=standard-verbose
+fi
+
 status=0
-"$gotestsum" --format pkgname --format-icons text --hide-summary skipped --jsonfile "$events" -- "$@" || status=$?
-go_for_tools run ./scripts/testresults record "$@" <"$events"
+"$gotestsum" --format $format --format-icons text --hide-summary skipped --jsonfile "$events" -- "$@" || status=$?
+# The tool is built with the same flags whatever the tests need, so it is built once.
+CGO_ENABLED=0 GOFLAGS=$("$root/scripts/goflags.sh") go -C "$root" run ./scripts/testresults record "$@" <"$events"
 exit $status

@@ -8,6 +8,11 @@ mkdir -p "$1"
 out=$(cd "$1" && pwd)
 cd "$(dirname "$0")/.."
 
+temp=$(mktemp -d)
+trap 'rm -rf "$temp"' EXIT
+system=$(scripts/dist.sh "$temp/built")
+export MERIDIAN_PREBUILT=$temp/built
+
 if python=$(scripts/tools/install.sh python pip hatchling); then
   pip_wheel=("$python" -m pip wheel --no-build-isolation)
 else
@@ -16,12 +21,11 @@ fi
 "${pip_wheel[@]}" --quiet --no-deps --wheel-dir "$out" ./cluster/packages/python
 
 # The tarball is packed from a copy whose package.json names one platform and has no build script.
-stage=$(mktemp -d)
-trap 'rm -rf "$stage"' EXIT
+stage=$temp/npm
 mkdir -p "$stage/cluster/packages"
 cp -r cluster/packages/node "$stage/cluster/packages"
 cp package.json LICENSE cluster/packages/node/README.md "$stage"
-system=$(scripts/dist.sh "$stage/bin/npm")
+scripts/dist.sh "$stage/bin/npm" >/dev/null
 arch=${system#*-}
 root=$PWD
 cd "$stage"
@@ -38,5 +42,5 @@ if scripts/tools/install.sh java; then
   mkdir -p "$out/sources" # not beside the jar, which users select with *.jar
   cp "bin/java/$name-sources.jar" "$out/sources"
 else
-  scripts/skip.sh "the jar" "needs JDK 17 and Maven"
+  echo "packages.sh: left out the jar, which needs JDK 17 and Maven" >&2
 fi

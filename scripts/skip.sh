@@ -1,15 +1,13 @@
 #!/bin/sh
-# Reports that a check was skipped because the machine lacks something. In CI, it also adds the check to the
-# closing list; see scripts/testresults.
-#
-# GitHub's runners can install everything, so there a missing tool is a failure. Otherwise a broken
-# installation would leave the workflow green without running the check.
+# Reports that a check cannot run because the machine lacks something, and fails: its target was asked for by name.
+# Only a run of the whole gate, which sets TEST_MAY_SKIP, goes on, and adds the check to its closing list; see
+# scripts/testresults.
 #
 #   skip.sh WHAT WHY
 set -eu
-outcome=skip label=SKIP
-if [ "${GITHUB_ACTIONS:-}" = true ]; then
-  outcome=fail label=FAIL
+outcome=fail label=FAIL
+if [ -n "${TEST_MAY_SKIP:-}" ]; then
+  outcome=skip label=SKIP
 fi
 
 echo "--- $label: $1: $2"

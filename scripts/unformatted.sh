@@ -3,7 +3,8 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-files=$(go tool -modfile=scripts/tools/go.mod gofumpt -l .)
+gofumpt=$(scripts/tools/install.sh go gofumpt)
+files=$("$gofumpt" -l .)
 if [ -n "$files" ]; then
   echo "these files are not formatted; run make format:" >&2
   echo "$files" >&2

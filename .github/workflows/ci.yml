@@ -30,11 +30,11 @@ jobs:
           - name: tests
             targets: test
           - name: static-checks
-            targets: lint lint-scripts tidy generated levels race-core
+            targets: lint lint-scripts race
           - name: clusters
-            targets: privileged replay drills upgrade modelcheck
+            targets: privileged replay drills upgrade
           - name: other-programs
-            targets: last-release examples browser softhsm stack kubernetes container terraform
+            targets: programs examples last-release container browser
     steps:
       - uses: actions/checkout@v5
         with:
@@ -100,7 +100,7 @@ jobs:
       - uses: ./.github/actions/go
         with:
           cache: soak
-      - run: make soak TEST_TIMEOUT=20m
+      - run: make soak SIZE=long TEST_TIMEOUT=20m
       # A failed search or fuzz target saves the input that reproduces it.
       - if: failure()
         uses: actions/upload-artifact@v7
@@ -110,6 +110,17 @@ jobs:
             bin/*.json
             bin/*.log
             **/testdata/fuzz
+
+  modelcheck:
+    if: github.event_name != 'schedule'
+    runs-on: ubuntu-24.04
+    timeout-minutes: 45
+    steps:
+      - uses: actions/checkout@v5
+      - uses: ./.github/actions/go
+        with:
+          cache: modelcheck
+      - run: make soak PART=modelcheck
 
   next-go:
     if: github.event_name != 'schedule'
@@ -153,4 +164,4 @@ jobs:
           go-version: "1.26"
           check-latest: true
           cache: false
-      - run: make vuln
+      - run: go run golang.org/x/vuln/cmd/govulncheck@v1.11.0 ./...

@@ -121,7 +121,8 @@ func (s *search) runSeed(t *testing.T, a attempt, all *counters) {
 	path := fmt.Sprintf("bin/%s-%d.json", a.Test, a.Seed)
 	kmstest.OK(t, os.MkdirAll("../../bin", 0o755))
 	writeJSON(t, "../../"+path, a)
-	t.Logf("replay it with `make search-replay FILE=%s`", path)
+	t.Logf("replay it with `MERIDIAN_SEARCH_REPLAY=$PWD/%s MERIDIAN_TEST_SIZE=long "+
+		"go run ./scripts/simgo test -v -run '^%s$' ./cluster/chaos`", path, a.Test)
 }
 
 // report fails the test if the attempt did.

@@ -3,7 +3,7 @@
 //
 // A mutant is a list of text replacements, applied with "go test -overlay", so production code
 // needs no hooks. Compiling every mutant takes minutes and is done only if MERIDIAN_MUTANTS is set,
-// as by "make mutants". Other runs check that the text to replace still exists, then skip.
+// as by `make soak PART=mutants`. Other runs check that the text to replace still exists, then skip.
 package mutanttest
 
 import (
@@ -31,7 +31,7 @@ func Finds(t *testing.T, test string, edits [][3]string, found *regexp.Regexp, e
 		t.Fatal(err)
 	}
 	if os.Getenv("MERIDIAN_MUTANTS") == "" {
-		t.Skip("the mutant still applies; `make mutants` runs it")
+		t.Skip("the mutant still applies; MERIDIAN_MUTANTS=1 runs it")
 	}
 	dir, name := filepath.Split(test)
 	run := exec.CommandContext(t.Context(), "go", "test", "-vet=off", "-overlay", file, "-run", "^"+name+"$", "./"+dir)

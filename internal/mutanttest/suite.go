@@ -43,7 +43,7 @@ func Overlay(t *testing.T, mutants map[string][][3]string) (path string) {
 	t.Helper()
 	branches := mutatedBodies(t, mutants) // source file → offset → code to insert
 	if os.Getenv("MERIDIAN_MUTANTS") == "" {
-		t.Skip("the mutants still apply; `make mutants` or `make detection` runs them")
+		t.Skip("the mutants still apply; MERIDIAN_MUTANTS=1 runs them")
 	}
 	replace := map[string]string{} // the build overlay: source file → file to compile in its place
 	write := func(name, content string) string {

@@ -1,14 +1,14 @@
 // Package sizetest lets each of Meridian's tests state how long it takes and which programs it needs.
 //
-// The environment variable MERIDIAN_TEST_SIZE selects the tests:
+// The environment variable MERIDIAN_TEST_SIZE, which `make test SIZE=...` sets, selects the tests:
 //
-//	quick        skips the tests that call [Slow]; `make test` sets this
+//	quick        skips the tests that call [Slow]; the default of `make test`
 //	unset        runs every test but those that call [Long]
 //	long         runs those too
 //	500, 10m     is like long, and replaces each test's own [Budget] or [Duration]
 //
-// Tests count different things, so use a number or a duration together with `go test -run`.
-// MERIDIAN_TEST_SEED replaces the [Seed] from which a random test starts.
+// Tests count different things, so use a number or a duration together with a test's name.
+// MERIDIAN_TEST_SEED (SEED) replaces the [Seed] from which a random test starts.
 package sizetest
 
 import (
@@ -72,7 +72,7 @@ func Long(t testing.TB, target string) {
 		return
 	}
 	if target == "" {
-		t.Skipf("long; set %s=long", sizeVariable)
+		t.Skip("long; run `make test SIZE=long` with its TEST_NAME")
 	}
 	t.Skipf("long; run `make %s`", target)
 }

@@ -52,7 +52,7 @@ func TestVariablesSelectTests(t *testing.T) {
 		{"long", "", slow, "ran"},
 		{"quick", "", drill, "skip: long; run `make drills`"},
 		{"", "", drill, "skip: long; run `make drills`"},
-		{"", "", benchmark, "skip: long; set MERIDIAN_TEST_SIZE=long"},
+		{"", "", benchmark, "skip: long; run `make test SIZE=long` with its TEST_NAME"},
 		{"long", "", drill, "ran"},
 		{"1", "", drill, "ran"},
 		{"1m", "", drill, "ran"},

@@ -93,6 +93,6 @@
 //
 // Package replication/check/sim checks the invariants on long random histories, replication/check/modelcheck
 // checks them on all short ones, and testdata holds scripted scenarios with their transcripts.
-// "make mutants" breaks one rule at a time and requires a test to fail.
+// `make soak PART=mutants` breaks one rule at a time and requires a test to fail.
 // Mutants match source text, so editing a rule may require an update to mutant_test.go.
 package family

@@ -9,75 +9,89 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/google/go-cmp/cmp"
+
 	"github.com/meridian-kms/meridian/internal/sizetest"
 )
 
-// TestCINamesEveryTestTarget checks that .ci/run either runs each make target that tests something, or
-// lists it as skipped.
-func TestCINamesEveryTestTarget(t *testing.T) {
-	makefile, err := os.ReadFile("../../Makefile")
-	if err != nil {
-		t.Fatal(err)
+// TestGateRunsEveryStep checks that .ci/run runs exactly the targets that the Makefile lists as its steps.
+func TestGateRunsEveryStep(t *testing.T) {
+	_, sections, _ := strings.Cut(readFile(t, "Makefile"), "##@ Other steps")
+	sections, _, _ = strings.Cut(sections, "##@ Benchmarks")
+	targets := append(sortedWords(sections, `(?m)^([a-z-]+):.*## `), "test", "lint")
+	targets = slices.DeleteFunc(targets, func(name string) bool { return name == "precompile" })
+	slices.Sort(targets)
+	if diff := cmp.Diff(targets, gateSteps(t)); diff != "" {
+		t.Errorf("the steps of .ci/run (-Makefile +.ci/run):\n%s", diff)
 	}
-	script, err := os.ReadFile("../../.ci/run")
-	if err != nil {
-		t.Fatal(err)
-	}
-	// These targets test nothing, or only what other targets test.
-	named := []string{"build", "format", "check", "help", "help-all", "clean", "generate", "e2e", "tools"}
-	lists := regexp.MustCompile(`(?m)^\w+_steps=\(([^)]+)\)|^ +skip_targets ".+" (.+)$`)
-	for _, list := range lists.FindAllStringSubmatch(string(script), -1) {
-		named = append(named, strings.Fields(list[1]+list[2])...)
-	}
+}
 
-	testSections, _, _ := strings.Cut(string(makefile), "##@ Distribution")
-	var targets []string
-	for _, rule := range regexp.MustCompile(`(?m)^([a-z][a-z0-9-]*):.*## `).FindAllStringSubmatch(testSections, -1) {
-		targets = append(targets, rule[1])
-		if !slices.Contains(named, rule[1]) {
-			t.Errorf(".ci/run neither runs nor skips `make %s`", rule[1])
-		}
+// TestWorkflowRunsEveryStep checks that GitHub's parallel jobs run each step of .ci/run once.
+func TestWorkflowRunsEveryStep(t *testing.T) {
+	jobs := sortedWords(readFile(t, ".github/workflows/ci.yml"), `(?m)^ +targets: (.+)$`)
+	if steps := gateSteps(t); len(steps) == 0 || !slices.Equal(steps, jobs) {
+		t.Errorf("the workflow runs %v, but .ci/run runs %v", jobs, steps)
 	}
-	for _, name := range named {
-		if !slices.Contains(targets, name) {
-			t.Errorf("the Makefile has no test target %s", name)
+}
+
+// TestCitedTargetsExist checks the make commands in the pages, and in the messages and comments of the code.
+func TestCitedTargetsExist(t *testing.T) {
+	sizetest.TrackSources(t)
+	grep := exec.Command(sizetest.Needs(t, "git"), "-C", "../..", "grep", "-IoE", "`make [a-z][a-z0-9-]*( PART=[a-z]+)?",
+		"--", ":!CHANGELOG.md", ":!cluster/test/released/testdata")
+	out, err := grep.Output()
+	if err != nil {
+		t.Skipf("needs a Git clone: %v", err)
+	}
+	for line := range strings.Lines(string(out)) {
+		file, command, _ := strings.Cut(strings.TrimSpace(line), ":`")
+		if !makeCommandExists(t, command) {
+			t.Errorf("%s cites %q, which does not exist", file, command)
 		}
 	}
 }
 
-// TestWorkflowRunsEveryStep checks that GitHub's parallel jobs run each step of .ci/run once, and the model checker.
-func TestWorkflowRunsEveryStep(t *testing.T) {
-	sortedWords := func(path, pattern string) []string {
-		text, err := os.ReadFile(path)
-		if err != nil {
-			t.Fatal(err)
-		}
-		var words []string
-		for _, match := range regexp.MustCompile(pattern).FindAllStringSubmatch(string(text), -1) {
-			words = append(words, strings.Fields(match[1])...)
-		}
-		return slices.Sorted(slices.Values(words))
+// makeCommandExists reports whether a command such as "make soak PART=fuzz" names a target, and a part of the soak.
+func makeCommandExists(t *testing.T, command string) bool {
+	t.Helper()
+	target, part, hasPart := strings.Cut(strings.TrimPrefix(command, "make "), " PART=")
+	if hasPart && !strings.Contains(readFile(t, "scripts/soak.sh"), "\npart_"+part+"()") {
+		return false
 	}
-	steps := sortedWords("../../.ci/run", `(?m)^\w+_steps=\(([^)]+)\)`)
-	jobs := sortedWords("../../.github/workflows/ci.yml", `(?m)^ +targets: (.+)$`)
-	want := slices.Sorted(slices.Values(append(steps, "modelcheck")))
-	if len(steps) == 0 || !slices.Equal(want, jobs) {
-		t.Errorf("the workflow runs %v, but .ci/run runs %v", jobs, steps)
+	return strings.Contains(readFile(t, "Makefile"), "\n"+target+": ")
+}
+
+func gateSteps(t *testing.T) []string {
+	return sortedWords(readFile(t, ".ci/run"), `(?m)^\w+_steps=\(([^)]+)\)`)
+}
+
+// sortedWords returns the words that the first group of a pattern matches in text.
+func sortedWords(text, pattern string) []string {
+	var words []string
+	for _, match := range regexp.MustCompile(pattern).FindAllStringSubmatch(text, -1) {
+		words = append(words, strings.Fields(match[1])...)
 	}
+	return slices.Sorted(slices.Values(words))
+}
+
+// readFile returns a file of the project.
+func readFile(t *testing.T, name string) string {
+	t.Helper()
+	text, err := os.ReadFile(filepath.Join("../..", name))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(text)
 }
 
 // TestPrivilegedTestsExist catches a renamed test, which `make privileged` would silently leave out.
 func TestPrivilegedTestsExist(t *testing.T) {
 	sizetest.TrackSources(t)
-	makefile, err := os.ReadFile("../../Makefile")
-	if err != nil {
-		t.Fatal(err)
-	}
-	list := regexp.MustCompile(`(?m)^PRIVILEGED_TESTS := (.+)$`).FindSubmatch(makefile)
+	list := regexp.MustCompile(`(?m)^PRIVILEGED_TESTS := (.+)$`).FindStringSubmatch(readFile(t, "Makefile"))
 	if list == nil {
 		t.Fatal("the Makefile does not set PRIVILEGED_TESTS")
 	}
-	for name := range strings.SplitSeq(string(list[1]), "|") {
+	for name := range strings.SplitSeq(list[1], "|") {
 		grep := exec.Command("grep", "-rqF", "func Test"+name+"(", "../../cluster/test/e2e", "../../cluster/cli")
 		if err := grep.Run(); err != nil {
 			t.Errorf("found no Test%s in the packages of `make privileged`: %v", name, err)
@@ -88,7 +102,7 @@ func TestPrivilegedTestsExist(t *testing.T) {
 // A step can fail without any failed test, and TEST_RESULTS may be a file that keeps nothing.
 func TestFailedStepFailsTheGate(t *testing.T) {
 	// The go command is asked for its version, for gotestsum, and for `build -o DIR/ ./scripts/testresults`.
-	const goStub = `[ "$1" != build ] || { echo '#!/bin/sh' >"$3testresults"; chmod +x "$3testresults"; }`
+	const goStub = `[ "$1 $2" != "build -o" ] || { echo '#!/bin/sh' >"$3testresults"; chmod +x "$3testresults"; }`
 	const makeStub = `[ "$1" != "$FAILING_STEP" ]`
 	bin := t.TempDir()
 	for name, script := range map[string]string{"go": goStub, "make": makeStub} {
@@ -100,7 +114,7 @@ func TestFailedStepFailsTheGate(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	for step, wantPass := range map[string]bool{"none": true, "tidy": false} {
+	for step, wantPass := range map[string]bool{"none": true, "lint": false} {
 		gate := exec.CommandContext(t.Context(), "../../.ci/run", "--check")
 		gate.Env = []string{"PATH=" + bin + ":" + os.Getenv("PATH"), "TEST_RESULTS=" + os.DevNull, "FAILING_STEP=" + step}
 		out, err := gate.CombinedOutput()
@@ -110,27 +124,25 @@ func TestFailedStepFailsTheGate(t *testing.T) {
 	}
 }
 
-// TestMissingToolFailsOnlyOnGitHub runs a target whose tools cannot be installed, and that has no tests to run.
-func TestMissingToolFailsOnlyOnGitHub(t *testing.T) {
+// TestOnlyTheWholeGateMaySkip runs a target that finds no browser. Its prerequisites count as up to date.
+func TestOnlyTheWholeGateMaySkip(t *testing.T) {
 	sizetest.TrackSources(t)
 	makeProgram := sizetest.Needs(t, "make")
-	for _, target := range []string{"stack", "terraform", "kubernetes", "drills"} {
-		for onGitHub, wantOutcome := range map[string]string{"": "skip", "true": "fail"} {
-			results := filepath.Join(t.TempDir(), "results")
-			cmd := exec.Command(makeProgram, "-C", "../..", target, "INSTALL=false", "GOTEST=true")
-			cmd.Env = []string{"PATH=" + os.Getenv("PATH"), "GITHUB_ACTIONS=" + onGitHub, "TEST_RESULTS=" + results}
-			out, err := cmd.CombinedOutput()
-			if failed := err != nil; failed != (wantOutcome == "fail") {
-				t.Errorf("GITHUB_ACTIONS=%s make %s: got error %v, want a %s:\n%s", onGitHub, target, err, wantOutcome, out)
-			}
+	for maySkip, wantOutcome := range map[string]string{"": "fail", "1": "skip"} {
+		results := filepath.Join(t.TempDir(), "results")
+		cmd := exec.Command(makeProgram, "-C", "../..", "-o", "build", "-o", "site", "browser", "AXE=.", "INSTALL=false", "GOTEST=true")
+		cmd.Env = []string{"PATH=" + os.Getenv("PATH"), "TEST_MAY_SKIP=" + maySkip, "TEST_RESULTS=" + results}
+		out, err := cmd.CombinedOutput()
+		if failed := err != nil; failed != (wantOutcome == "fail") {
+			t.Errorf("TEST_MAY_SKIP=%s: got error %v, want a %s:\n%s", maySkip, err, wantOutcome, out)
+		}
 
-			recorded, err := os.ReadFile(results)
-			if err != nil {
-				t.Fatal(err)
-			}
-			if outcome, _, _ := strings.Cut(string(recorded), "\t"); outcome != wantOutcome {
-				t.Errorf("GITHUB_ACTIONS=%s make %s recorded %q, want a %s", onGitHub, target, recorded, wantOutcome)
-			}
+		recorded, err := os.ReadFile(results)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if outcome, _, _ := strings.Cut(string(recorded), "\t"); outcome != wantOutcome {
+			t.Errorf("TEST_MAY_SKIP=%s: recorded %q, want a %s", maySkip, recorded, wantOutcome)
 		}
 	}
 }

@@ -15,17 +15,13 @@ func TestReliabilityTable(t *testing.T) {
 		t.Errorf("only %d rows", len(evidence))
 	}
 
-	targets, err := os.ReadFile("../../Makefile")
-	if err != nil {
-		t.Fatal(err)
-	}
 	for failure, tests := range evidence {
 		citations := regexp.MustCompile("`([^`]+)`").FindAllStringSubmatch(tests, -1)
 		if len(citations) == 0 {
 			t.Errorf("TESTING.md cites no test, make target or command for %q", failure)
 		}
 		for _, citation := range citations {
-			if kind, found := exists(t, citation[1], string(targets)); !found {
+			if kind, found := exists(t, citation[1]); !found {
 				t.Errorf("%s: no such %s", citation[1], kind)
 			}
 		}
@@ -35,11 +31,7 @@ func TestReliabilityTable(t *testing.T) {
 // failureTable returns the last cell of each row in a page's table of failures, keyed by the first.
 func failureTable(t *testing.T, page string) map[string]string {
 	t.Helper()
-	text, err := os.ReadFile(filepath.Join("../..", page))
-	if err != nil {
-		t.Fatal(err)
-	}
-	_, table, begins := strings.Cut(string(text), "<!-- nemeses -->\n")
+	_, table, begins := strings.Cut(readFile(t, page), "<!-- nemeses -->\n")
 	table, _, ends := strings.Cut(table, "<!-- /nemeses -->")
 	if !begins || !ends {
 		t.Fatalf("%s has no table between <!-- nemeses --> and <!-- /nemeses -->", page)
@@ -58,10 +50,10 @@ func failureTable(t *testing.T, page string) map[string]string {
 
 // exists reports whether a cited test ("dir: TestName") or make target ("make name") exists. Any
 // other citation must be a meridian command.
-func exists(t *testing.T, name, targets string) (kind string, found bool) {
+func exists(t *testing.T, name string) (kind string, found bool) {
 	t.Helper()
-	if target, ok := strings.CutPrefix(name, "make "); ok {
-		return "target", strings.Contains(targets, "\n"+target+": ")
+	if strings.HasPrefix(name, "make ") {
+		return "target", makeCommandExists(t, name)
 	}
 	dir, test, ok := strings.Cut(name, ": ")
 	if !ok {

@@ -57,5 +57,5 @@ else
   scripts/skip.sh "the test of Testcontainers for Node.js" "npm cannot install it"
 fi
 read -ra go_test <<<"${GOTEST:-go test}"
-$podman --isolated "${go_test[@]}" -count=1 -v -timeout 20m -run '^TestContainer' "$@" ./scripts/image
-$podman --isolated env -C cluster/testcontainers "${go_test[@]}" -count=1 -v "$@"
+$podman --isolated "${go_test[@]}" -count=1 -timeout 20m -run '^TestContainer' "$@" ./scripts/image
+$podman --isolated env -C cluster/testcontainers "${go_test[@]}" -count=1 "$@"

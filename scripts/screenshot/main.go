@@ -1,7 +1,9 @@
+//go:build browser
+
 // Command screenshot saves a PNG of the console once it shows a given text. run.sh calls it for
-// `make screenshot`. Chromium's own --screenshot flag cannot wait for a page that streams events.
+// `make pictures`. Chromium's own --screenshot flag cannot wait for a page that streams events.
 //
-//	go run ./scripts/screenshot URL TEXT FILE
+//	go run -tags browser ./scripts/screenshot URL TEXT FILE
 package main
 
 import (

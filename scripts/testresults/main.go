@@ -3,10 +3,11 @@
 //	testresults record ARGS...  reads the output of `go test -json ARGS...`, and records each test's outcome
 //	testresults summary         lists what the run skipped and never ran, and fails if a test failed
 //
-// It reads two environment variables, which are optional for record:
+// It reads these environment variables, which are optional for record:
 //
-//	TEST_RESULTS  the file of outcomes, to which record and scripts/skip.sh append
-//	TEST_RERUN    the make command that reruns a failure, given TEST_PACKAGE and TEST_NAME
+//	TEST_RESULTS   the file of outcomes, to which record and scripts/skip.sh append
+//	TEST_RERUN     the make command that reruns a failure, given TEST_PACKAGE and TEST_NAME
+//	TEST_MAY_SKIP  lets a test be skipped although -run names it
 package main
 
 import (

@@ -1,7 +1,9 @@
 package main
 
 import (
+	"bytes"
 	"errors"
+	"fmt"
 	"io"
 	"os"
 	"os/exec"
@@ -69,12 +71,18 @@ func TestGotestScript(t *testing.T) {
 		{"./crash", false, []string{"fail\tsample/crash: \t"}, []string{"in the background", "TEST_PACKAGE=./sample/crash\n"}},
 		{"./broken", false, []string{"fail\tsample/broken: \t"}, []string{"missingName"}},
 		{"-run TestRenamed ./good", false, nil, []string{"no test matches"}},
+		{
+			"-run TestSkip ./good", false,
+			[]string{"pass\tsample/good: TestSkip\t", "skip\tsample/good: TestSkip/sub\tneeds a tool"},
+			[]string{"sample/good: TestSkip/sub did not run: needs a tool"},
+		},
+		{"-v -run TestPass ./good", true, []string{"pass\tsample/good: TestPass\t"}, []string{"noise"}},
 		{"-count=many ./good", false, nil, []string{"invalid value"}},
 	} {
 		results := filepath.Join(t.TempDir(), "results")
 		cmd := exec.Command(script, append([]string{"-vet=off"}, strings.Fields(tt.args)...)...)
 		cmd.Dir = dir
-		cmd.Env = append(cmd.Environ(), "TEST_RESULTS="+results, "TEST_RERUN=make test")
+		cmd.Env = append(cmd.Environ(), "TEST_RESULTS="+results, "TEST_RERUN=make test", "TEST_MAY_SKIP=")
 		out, err := cmd.CombinedOutput()
 		if passed := err == nil; passed != tt.passes {
 			t.Errorf("%s: passed is %v, want %v:\n%s", tt.args, passed, tt.passes, out)
@@ -93,6 +101,50 @@ func TestGotestScript(t *testing.T) {
 		if diff := cmp.Diff(tt.results, recorded); diff != "" {
 			t.Errorf("%s: results (-want +got):\n%s", tt.args, diff)
 		}
+	}
+}
+
+func TestNamedTestMustRun(t *testing.T) {
+	for _, tt := range []struct {
+		name     string
+		args     string
+		maySkip  string
+		outcomes []string
+		wantErr  string
+	}{
+		{name: "no pattern", args: "./a", outcomes: []string{"skip TestA"}},
+		{name: "named", args: "-run Test", outcomes: []string{"pass TestA", "skip TestB"}, wantErr: "a: TestB did not run"},
+		{name: "whole gate", args: "-run TestA", maySkip: "1", outcomes: []string{"skip TestA"}},
+		{name: "some subtests", args: "-run TestA", outcomes: []string{"pass TestA/1", "skip TestA/2", "pass TestA"}},
+		{
+			name: "no subtest", args: "-run Test",
+			outcomes: []string{"skip TestA/1/1", "pass TestA/1", "pass TestA", "pass TestB"},
+			wantErr:  "a: TestA/1/1 did not run",
+		},
+		{
+			name: "named subtest", args: "-run TestA/slow",
+			outcomes: []string{"pass TestA/1-slow", "skip TestA/2-slow", "pass TestA"},
+			wantErr:  "a: TestA/2-slow did not run",
+		},
+		{
+			name: "test beside a named subtest", args: "-run TestA|TestB/slow",
+			outcomes: []string{"skip TestA", "pass TestB/slow", "pass TestB"},
+			wantErr:  "a: TestA did not run",
+		},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			t.Setenv("TEST_MAY_SKIP", tt.maySkip)
+			var events bytes.Buffer
+			for _, outcome := range append(tt.outcomes, "pass") {
+				action, test, _ := strings.Cut(outcome, " ")
+				fmt.Fprintf(&events, `{"Action": %q, "Package": "a", "Test": %q}`, action, test)
+			}
+
+			err := record(strings.Fields(tt.args), &events, io.Discard, io.Discard)
+			if (err != nil) != (tt.wantErr != "") || !strings.Contains(fmt.Sprint(err), tt.wantErr) {
+				t.Errorf("got error %v, want %q", err, tt.wantErr)
+			}
+		})
 	}
 }
 

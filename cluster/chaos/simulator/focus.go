@@ -11,7 +11,7 @@ import (
 )
 
 // This file steers some seeds toward the rules of the replication protocol. Bursts of random faults reach few of them,
-// because the Regions are rarely connected for long enough to get past the first message of an exchange. `make reach`
+// because the Regions are rarely connected for long enough to get past the first message of an exchange. TestReach
 // shows what the seeds still miss.
 
 // Each of these operations starts a group of clients; see chaos.Options.NodeClients.

@@ -280,7 +280,7 @@ func TestInThisProcess(t *testing.T) {
 	for _, s := range library(t) {
 		t.Run(s.Name, func(t *testing.T) {
 			if s.Name != "promote-during-a-partition" {
-				sizetest.Long(t, "scenarios")
+				sizetest.Long(t, "soak PART=scenarios")
 			}
 			checksLogs := slices.Contains(s.Needs(), world.RaftLogs)
 			w, err := live.InProcess(t.Context(), live.Options{Regions: s.Regions, Nodes: s.Nodes, ConnectRegions: checksLogs})

@@ -26,7 +26,7 @@ func TestKubernetesManifests(t *testing.T) {
 	skipIfShort(t)
 	prefix := os.Getenv("MERIDIAN_KUBERNETES")
 	if prefix == "" {
-		t.Skip("needs kube-apiserver, which `make kubernetes` installs with micromamba")
+		t.Skip("needs kube-apiserver, which `make programs` installs with micromamba")
 	}
 	k := startAPIServer(t, filepath.Join(prefix, "bin"))
 	k.do(t, "create", "namespace", "meridian")

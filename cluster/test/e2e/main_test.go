@@ -14,7 +14,7 @@ import (
 
 var setting = clustertest.Setting
 
-// program is the path of the meridian binary that TestMain built.
+// program is the path of the meridian binary: MERIDIAN_BINARY, or one that TestMain built.
 var program string
 
 // defaultParallel is the default for -parallel. Each test's cluster uses about 500 MB of memory and
@@ -55,6 +55,10 @@ func build(to string, flags ...string) error {
 }
 
 func run(m *testing.M) int {
+	program = os.Getenv("MERIDIAN_BINARY")
+	if program != "" {
+		return m.Run()
+	}
 	workDir, err := os.MkdirTemp("", "meridian-e2e-")
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "create a directory for the binary:", err)

@@ -8,7 +8,7 @@ import (
 	"github.com/meridian-kms/meridian/internal/sizetest"
 )
 
-// TestScenarios runs library scenarios against real processes. `make scenarios` runs them all.
+// TestScenarios runs library scenarios against real processes. `make soak PART=scenarios` runs them all.
 // Otherwise it runs the scenario that pauses a process, which cannot be simulated.
 func TestScenarios(t *testing.T) {
 	skipIfShort(t)

@@ -38,7 +38,7 @@ func startComposeStack(t *testing.T, flags ...string) (*server, aws.Config) {
 	skipIfShort(t)
 	motoServer := os.Getenv("MERIDIAN_MOTO")
 	if motoServer == "" {
-		t.Skip("needs moto, which `make stack` installs with micromamba")
+		t.Skip("needs moto, which `make programs` installs with micromamba")
 	}
 	var compose struct {
 		Services map[string]struct{ Environment map[string]string }

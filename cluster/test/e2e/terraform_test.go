@@ -29,7 +29,7 @@ import (
 // TestTerraform applies testdata/terraform/main.tf with the real Terraform and AWS provider, using
 // no skip_* arguments and an assumed role in one Region. The plan after each apply must be empty,
 // which detects values that the service stores in a different form. MERIDIAN_TERRAFORM_PLUGINS
-// names a filesystem mirror containing hashicorp/aws. Run it with `make terraform`.
+// names a filesystem mirror containing hashicorp/aws. Run it with `make programs`.
 func TestTerraform(t *testing.T) {
 	skipIfShort(t)
 	plugins := terraformPlugins(t)
@@ -37,7 +37,7 @@ func TestTerraform(t *testing.T) {
 	for _, lag := range []string{"instant", "aws-like"} {
 		t.Run(lag, func(t *testing.T) {
 			if lag != "instant" {
-				sizetest.Long(t, "terraform TERRAFORM_LAG=1")
+				sizetest.Long(t, "programs SIZE=long")
 			}
 			t.Parallel()
 			terraformLifecycle(t, plugins, lag)
@@ -183,7 +183,7 @@ func terraformPlugins(t *testing.T) string {
 	t.Helper()
 	plugins := os.Getenv("MERIDIAN_TERRAFORM_PLUGINS")
 	if plugins == "" {
-		t.Skip("needs Terraform and its AWS provider, which `make terraform` installs with micromamba")
+		t.Skip("needs Terraform and its AWS provider, which `make programs` installs with micromamba")
 	}
 	return plugins
 }

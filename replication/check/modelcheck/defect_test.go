@@ -8,7 +8,7 @@ import (
 )
 
 // The protocol has no known violations, so these tests inject defects into the model's cache of
-// transitions. `make mutants` injects them into the protocol itself.
+// transitions. `make soak PART=mutants` injects them into the protocol itself.
 
 // letters shortens Region names as documents do.
 func letters(text string) string {

@@ -104,7 +104,7 @@ func TestDenialsAreReached(t *testing.T) {
 // TestExhaustive runs the searches that are too slow for every test run. The mutant table in
 // keyengine/family refers to them by name.
 func TestExhaustive(t *testing.T) {
-	sizetest.Long(t, "modelcheck")
+	sizetest.Long(t, "soak PART=modelcheck")
 	const bounded = 25_000 // searches with restores are too large to complete
 	two, three := SuiteRegions()[:2], SuiteRegions()[:3]
 	sequences := func(setup, alphabet string, maxStates int) Config {

@@ -14,7 +14,7 @@ import (
 )
 
 // TestDiagrams checks the saved sequence diagrams of three requests. If MERIDIAN_DIAGRAMS names a
-// directory, it writes them there: `make diagrams` generates the manual's pictures this way.
+// directory, it writes them there: `make pictures` generates the manual's pictures this way.
 func TestDiagrams(t *testing.T) {
 	address := startServer(t, "serve")
 	p := inspector{open(t, address+"/_meridian/#/requests", 1440, 900)}

@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"net/url"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"sync"
@@ -53,7 +52,7 @@ func open(t *testing.T, address string, width, height int) *page {
 	return p
 }
 
-// launch loads address in a new browser. It skips the test if Chromium is not installed.
+// launch loads address in a new browser.
 func launch(t *testing.T, address string, width, height int) *page {
 	t.Helper()
 	u, err := url.Parse(address)
@@ -90,16 +89,14 @@ func (p *page) load(address string) {
 	p.do("open "+address, chromedp.Navigate("about:blank"), chromedp.Navigate(address))
 }
 
-// chromium returns the browser's path from MERIDIAN_CHROMIUM or PATH, or skips the test.
+// chromium returns the browser's path, or skips the test.
 func chromium(t *testing.T) string {
 	t.Helper()
-	for _, name := range []string{os.Getenv("MERIDIAN_CHROMIUM"), "chromium", "chromium-browser", "google-chrome"} {
-		if path, err := exec.LookPath(name); err == nil {
-			return path
-		}
+	path := os.Getenv("MERIDIAN_CHROMIUM")
+	if path == "" {
+		t.Skip("MERIDIAN_CHROMIUM is not set: run `make browser`")
 	}
-	t.Skip("there is no Chromium in PATH: install one, or name it in MERIDIAN_CHROMIUM")
-	return ""
+	return path
 }
 
 // onEvent records requests to other hosts, exceptions and log messages as problems.

@@ -127,7 +127,7 @@ func TestCellsMatchLogsWhileEntryIsOverwritten(t *testing.T) {
 }
 
 func TestStaleNodeLosesTheElection(t *testing.T) {
-	sizetest.Long(t, "lessons")
+	sizetest.Long(t, "browser SIZE=long")
 	address, data := startBinary(t, "up", []string{east, west}, 3)
 	p := inspector{open(t, address+"/_meridian/?story=a-stale-node-cannot-win", 1366, 768)}
 	played := func(sentence string) {
@@ -356,7 +356,7 @@ func TestElectionIsNotALostMajority(t *testing.T) {
 }
 
 // TestRaftPicture checks the picture of one ReplicateKey. If MERIDIAN_DIAGRAMS names a directory, it saves the picture
-// there: `make diagrams` generates the README's this way.
+// there: `make pictures` generates the README's this way.
 func TestRaftPicture(t *testing.T) {
 	const width = 1004 // stays readable at the 830 pixels that GitHub shows
 	address, _ := startBinary(t, "up", []string{east, west}, 3)

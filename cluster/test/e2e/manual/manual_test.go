@@ -28,8 +28,8 @@
 //	<!-- run: COMMAND -->      runs a command that the page has given outside a console block
 //	<!-- numbers vary -->      lets each number in the next block match any number
 //
-// An example is skipped if a tool that it uses is not installed. `make replay`, `make stack` and
-// `make terraform` run those that use --simulate, moto and Terraform, and `make drills` installs pytest
+// An example is skipped if a tool that it uses is not installed. `make replay` runs those that use
+// --simulate, `make programs` those that use moto or Terraform, and `make drills` installs pytest
 // for the slow ones. To run one page's examples:
 //
 //	go test ./cluster/test/e2e/manual -run TestExamples/tutorial

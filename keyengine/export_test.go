@@ -1,7 +1,0 @@
-package keyengine
-
-// Grantable exports grantable to the external tests.
-var Grantable = grantable
-
-// CustomerManagedOnly exposes customerManagedOnly to tests.
-var CustomerManagedOnly = customerManagedOnly

@@ -26,8 +26,10 @@ if [[ " $* " == *" -v "* ]]; then
   format=standard-verbose
 fi
 
+# The compiler and the linker are short-lived, and most runs of them need no garbage collection.
 status=0
-"$gotestsum" --format $format --format-icons text --hide-summary skipped --jsonfile "$events" -- "$@" || status=$?
+"$gotestsum" --format $format --format-icons text --hide-summary skipped --jsonfile "$events" \
+  -- -toolexec 'env GOGC=off GOMEMLIMIT=1GiB' "$@" || status=$?
 # The tool is built with the same flags whatever the tests need, so it is built once.
 CGO_ENABLED=0 GOFLAGS=$("$root/scripts/goflags.sh") go -C "$root" run ./scripts/testresults record "$@" <"$events"
 exit $status

@@ -59,10 +59,10 @@ build: ## build bin/meridian; MERIDIAN_DEBUG_BUILD=1 keeps the debug information
 	GO=$(GO) scripts/build.sh $(BUILD_VERSION)
 
 # The tests have small heaps and allocate heavily, hence GOGC. A run with a SIZE may be a measurement, so it keeps the
-# default. Only a quick run keeps its files in memory.
+# default. Only a quick run keeps its files in memory. A test that is named runs even if it is slow, or compiles mutants.
 TEST_QUICK = $(if $(ALL_TESTS)$(SIZE)$(TEST_NAME),,quick)
 TEST_ENV   = MERIDIAN_TEST_SIZE=$(or $(SIZE),$(TEST_QUICK)) MERIDIAN_TEST_SEED=$(SEED) MERIDIAN_BEFORE=$(abspath $(BEFORE)) \
-	$(if $(SIZE),,GOGC=400) $(if $(TEST_QUICK),GOTMPDIR="$$(scripts/testdir.sh)") \
+	$(if $(TEST_NAME),MERIDIAN_MUTANTS=1) $(if $(SIZE),,GOGC=400) $(if $(TEST_QUICK),GOTMPDIR="$$(scripts/testdir.sh)") \
 	TEST_RERUN='$(strip make test $(foreach name,ALL_TESTS SIZE SEED BEFORE,$(if $($(name)),$(name)=$($(name)))))'
 
 # Go's test cache skips the packages whose inputs have not changed. Some packages mostly wait for timeouts, which would

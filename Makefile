@@ -197,7 +197,7 @@ precompile: $(UPGRADE_FROM) ## compile for browser, upgrade, lint, race and repl
 ##@ Steps of .ci/run that need root or other programs
 
 # `make test` skips these tests unless root runs it.
-PRIVILEGED_TESTS := AttackMemoryAfterDeletion|CommandIgnoresAnotherUsersProject|DiskFails|MountedNodeIsLeftAlone|RealPowerLoss|StopWithoutPermission|TwoMachines|UnitKeepsProcessesVisible
+PRIVILEGED_TESTS := AttackMemoryAfterDeletion|CommandIgnoresAnotherUsersProject|DiskFails|MountedNodeIsLeftAlone|RealPowerLoss|RecoveriesShortOfSpace|StopWithoutPermission|TwoMachines|UnitKeepsProcessesVisible
 
 .PHONY: privileged
 privileged: build ## run the tests that trace a node, mount a disk or create namespaces (needs root)

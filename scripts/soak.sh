@@ -63,8 +63,8 @@ part_scenarios() {
 part_answers() { run_tests "$(sized 300)" '^TestSimAnswersLikeRealNodes$' ./cluster/study/scenario; }
 
 part_powerloss() {
-  run_tests "$(sized 500)" '^TestPowerLoss' ./eventlog/raftlog
-  run_tests "$(sized 900)" '^TestDamage$' ./eventlog/raftlog
+  run_tests "$(sized 50 500)" '^TestPowerLoss' ./eventlog/raftlog
+  run_tests "$(sized 90 900)" '^TestDamage$' ./eventlog/raftlog
 }
 
 part_hostile() { run_tests "$(sized 30s 60s)" '^TestHostileMixtures$' ./region; }

@@ -18,7 +18,7 @@ if [ "$size" = long ]; then
   parts+=(repeat)
 fi
 
-# sized USUAL [LONG] prints the size of a part. The usual sizes are chosen for a soak of two hours on two cores.
+# sized USUAL [LONG] prints the size of a part. With the usual sizes, the soak must fit in two hours on two cores.
 sized() {
   case $size in
   "") echo "$1" ;;

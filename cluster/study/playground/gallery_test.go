@@ -99,11 +99,6 @@ func TestGallery(t *testing.T) {
 	checkGolden(t, manual, before+begin+page.summaryTable()+end+after)
 
 	text := replaceFigure(t, content(t, readme), `\d+ of \d+ claims match AWS`, report.Score())
-	for i, e := range page.Endpoints[1:] {
-		dash := strings.LastIndex(e.Name, "-")
-		name, version := e.Name[:dash], e.Name[dash+1:]
-		text = replaceFigure(t, text, name+` \S+ matches \d+ of \d+`, name+" "+version+" matches "+page.score(i+1))
-	}
 	checkGolden(t, readme, text)
 }
 

@@ -35,6 +35,7 @@ PLUGINS ?=
 BEFORE ?=
 # For `make footprint`: a local-kms binary to compare with (it listens on all interfaces), a
 # moto_server, the row groups to measure, the number of rounds, and the length of an idle period.
+# The Python rows of the group waits need python3 with boto3 and pytest.
 LOCAL_KMS    ?=
 MOTO_SERVER  ?=
 ROWS         ?= waits,start,serve,named,unnamed,up,seed,replica,writes,lifecycle,resets,evacuation,crowd,crowd-up
@@ -255,7 +256,7 @@ bench: build ## benchmark a new cluster against a minimal baseline server and wr
 	bin/meridian bench --data "$$dir" --report $(BENCH_REPORT) $(BENCH_FLAGS)
 
 .PHONY: footprint
-footprint: ## measure latency, start-up time, idle CPU and memory (Linux; CONTRIBUTING.md has the options)
+footprint: ## measure latency, start-up time, idle CPU and memory (needs a quiet Linux machine); takes ROWS and BEFORE
 	MERIDIAN_FOOTPRINT=$(ROWS) MERIDIAN_TEST_SIZE=$(ROUNDS) MERIDIAN_IDLE_SECONDS=$(IDLE_SECONDS) MERIDIAN_BEFORE=$(abspath $(BEFORE)) \
 		MERIDIAN_LOCAL_KMS=$(abspath $(LOCAL_KMS)) MERIDIAN_MOTO=$(abspath $(MOTO_SERVER)) \
 		$(GOTEST) -count=1 -v -run '^TestFootprint$$' -timeout 0 $(E2E) | grep -v '^=== \|--- PASS'

@@ -21,6 +21,9 @@ import (
 // These tests check the guarantee of convergence in docs/reliability.md: once faults have ended, each change arrives
 // within the longest configured lag and two minutes, even while writes continue. They read each change in the Region
 // that it must reach. TESTING.md lists what they leave out.
+//
+// A seed fixes the case but not the order of its goroutines, so a failure may take several runs to repeat. A partition
+// that fills a connection would stop virtual time, so TestLastingPartitionWithBacklog in package e2e covers that.
 
 // guaranteedSlack is how much longer than the longest lag a change may take.
 const guaranteedSlack = 2 * time.Minute

@@ -26,8 +26,8 @@ Region is reachable, use UpdatePrimaryRegion, which loses nothing.
 
 CHANGES THAT THE OLD PRIMARY HAD NOT REPLICATED ARE LOST, such as its latest rotation. Confirm
 with --accept-data-loss. If the old primary returns, it becomes a replica and keeps its aliases,
-tags, policy and grants. Its unreplicated changes to shared properties are discarded, but its
-key material is kept for decryption. UpdatePrimaryRegion can then make it the primary again.
+tags, policy and grants. Unreplicated key material is kept for decryption if KMS generated it,
+and erased if it was imported. UpdatePrimaryRegion can make it the primary again.
 
 KEY is a key ID, an ARN, or an alias in --region. The command prints the key's old and new
 version and any key material that the new primary lacks, and logs a PrimaryForced event. It

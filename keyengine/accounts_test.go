@@ -56,7 +56,7 @@ func (w *roleFixture) createGrant(grantee, retiring string) string {
 
 // TestGrantToSessionIsBoundToRoleID follows a recording of AWS from September 2026.
 func TestGrantToSessionIsBoundToRoleID(t *testing.T) {
-	w := newRoleFixture(t, keyengine.Level16)
+	w := newRoleFixture(t)
 	w.setRole(first)
 	w.as(w.admin, "PutKeyPolicy", putPolicy(delegatingPolicy()))
 	const sessionID = first + ":s"
@@ -105,7 +105,7 @@ func TestGrantToSessionIsBoundToRoleID(t *testing.T) {
 
 // A session's name can contain a dot, as a service's name does.
 func TestSessionIDIsNotAServiceName(t *testing.T) {
-	w := newRoleFixture(t, keyengine.Level16)
+	w := newRoleFixture(t)
 	w.setRole(first)
 	const id = first + ":ann@example.com"
 	w.createGrant(app, id)
@@ -117,7 +117,7 @@ func TestSessionIDIsNotAServiceName(t *testing.T) {
 }
 
 func TestUniqueIDDoesNotEvadeConditionOnARN(t *testing.T) {
-	w := newRoleFixture(t, keyengine.Level16)
+	w := newRoleFixture(t)
 	w.setRole(first)
 	for _, key := range []string{"kms:GranteePrincipal", "kms:RetiringPrincipal"} {
 		w.as(w.admin, "PutKeyPolicy", putPolicy(delegatingPolicy(
@@ -130,11 +130,17 @@ func TestUniqueIDDoesNotEvadeConditionOnARN(t *testing.T) {
 }
 
 func TestSessionsBeforeLevel16MatchByName(t *testing.T) {
-	w := newRoleFixture(t, keyengine.Level15)
+	w := newRoleFixture(t)
 	w.setRole(first)
 	w.as(w.admin, "PutKeyPolicy", putPolicy(delegatingPolicy()))
 	before := w.createGrant(appSession, app)
-	w.raise(keyengine.Level16)
+	w.s.storeAtLevel(keyengine.Level13, func(e keyengine.Event) keyengine.Event {
+		if created, ok := e.(keyengine.GrantCreated); ok {
+			created.Grant.GranteeID = ""
+			return created
+		}
+		return e
+	})
 	if w.createGrant(appSession, app) != before {
 		t.Error("repeating CreateGrant after the upgrade created a new grant")
 	}
@@ -145,7 +151,7 @@ func TestSessionsBeforeLevel16MatchByName(t *testing.T) {
 }
 
 func TestPolicyBindsSessionToRoleID(t *testing.T) {
-	w := newRoleFixture(t, keyengine.Level16)
+	w := newRoleFixture(t)
 	w.setRole(first)
 	w.as(w.admin, "PutKeyPolicy", putPolicy(strings.Replace(appPolicy, app, appSession, 1)))
 	if !w.may("DescribeKey") {
@@ -159,7 +165,7 @@ func TestPolicyBindsSessionToRoleID(t *testing.T) {
 }
 
 func TestOrganizationAndServiceKeys(t *testing.T) {
-	w := newRoleFixture(t, keyengine.Level16)
+	w := newRoleFixture(t)
 	w.as(w.admin, "PutKeyPolicy", putPolicy(delegatingPolicy(`{"Effect":"Allow","Principal":{"AWS":"`+other+`"},"Action":"kms:*","Resource":"*"}`)))
 	withIdentity := w.useIdentity(`
 organization: {id: o-example, managementAccount: "999988887777", units: [{name: keys}]}
@@ -217,11 +223,11 @@ func TestMultiRegionKeyNeedsServiceLinkedRole(t *testing.T) {
 		multi = `{"MultiRegion":true}`
 		role  = "arn:aws:iam::111122223333:role/aws-service-role/mrk.kms.amazonaws.com/AWSServiceRoleForKeyManagementServiceMultiRegionKeys"
 	)
-	w := newRoleFixture(t, keyengine.Level16)
+	w := newRoleFixture(t)
 	w.useIdentity(`accounts: [{id: "111122223333"}]`)
 	w.as(w.admin, "CreateKey", multi)
 
-	w = newRoleFixture(t, keyengine.Level16)
+	w = newRoleFixture(t)
 	withIdentity := w.useIdentity(`accounts: [{id: "111122223333", multiRegionKeyRole: false}]`)
 	w.as(w.admin, "CreateKey", `{}`)
 	w.fails(w.admin, "CreateKey", multi, "AccessDeniedException: User: arn:aws:iam::111122223333:user/admin is not authorized to perform: "+

@@ -13,9 +13,6 @@ import (
 func TestAliasEventualConsistency(t *testing.T) {
 	w := newFixture("us-east-1")
 	s := w.byRegion["us-east-1"]
-	if _, err := w.decide(s, account, keyengine.RaiseLevel{Level: keyengine.Level13}); err != nil {
-		t.Fatal(err)
-	}
 	f := w.caller(t, policy.User, "user/admin", account, nil, allow("kms:*", "*"))
 	f.Asker.UnseenAlias = func(in, name string, age int64) bool {
 		if in != account || name != "alias/orders" {

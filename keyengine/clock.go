@@ -19,9 +19,6 @@ type AdvanceClock struct {
 	Target int64 // see [ClockAdvanced.TargetMillis]
 }
 
-// levelClockTarget is the feature level from which ClockAdvanced has a target.
-const levelClockTarget = Level18
-
 // ClockAdvanced records that the Region's adjustable clock (Region time) was moved forward. The log
 // record that contains the event is timestamped with the old clock offset, and later records with
 // the new one.
@@ -37,11 +34,7 @@ func (c AdvanceClock) decide(d *draft) (any, error) {
 		return nil, validationError("clock offset %d ms is not between 0 and %d", c.Offset, int64(MaxClockOffset))
 	}
 	if c.Offset > d.ClockOffset() {
-		event := ClockAdvanced{OffsetMillis: c.Offset}
-		if d.Level() >= levelClockTarget {
-			event.TargetMillis = c.Target
-		}
-		d.emit(event)
+		d.emit(ClockAdvanced{OffsetMillis: c.Offset, TargetMillis: c.Target})
 	}
 	return nil, nil
 }

@@ -79,33 +79,31 @@ func TestReplicaRegions(t *testing.T) {
 	}
 }
 
-// A Region that the backup marks as lost may have rejoined since. The life starts at the backup's feature level.
+// A Region that the backup marks as lost may have rejoined since.
 func TestRecoveryWaitsForFencedRegion(t *testing.T) {
-	for _, level := range []uint32{1, keyengine.Level20, keyengine.FeatureLevel} {
-		w, us, _, ref := replicated(t)
-		w.cluster = []string{"us-east-1", "eu-west-1"}
-		fence := keyengine.FenceLost{Ref: ref, Region: "eu-west-1"}
-		for _, c := range []keyengine.Command{keyengine.RaiseLevel{Level: level}, fence, keyengine.BeginLife{Life: 2}} {
-			if _, err := w.decide(us, "", c); err != nil {
-				t.Fatal(err)
-			}
+	w, us, _, ref := replicated(t)
+	w.cluster = []string{"us-east-1", "eu-west-1"}
+	fence := keyengine.FenceLost{Ref: ref, Region: "eu-west-1"}
+	for _, c := range []keyengine.Command{fence, keyengine.BeginLife{Life: 2}} {
+		if _, err := w.decide(us, "", c); err != nil {
+			t.Fatal(err)
 		}
-		if wait := us.view().RecoveryWait(); wait == nil || !slices.Contains(wait.Awaited, fence.Region) {
-			t.Fatalf("level %d: the recovery waits for %v, want %s too", level, wait, fence.Region)
-		}
-
-		_, err := w.decide(us, "", fence)
-		if apiErr, ok := errors.AsType[*kmsapi.Error](err); !ok || apiErr.Code != kmsapi.ConflictException {
-			t.Errorf("level %d: a fence without AcceptDataLoss returned %v, want ConflictException", level, err)
-		}
-		for _, region := range us.view().RecoveryWait().Awaited {
-			if _, err := w.decide(us, "", keyengine.FenceLost{Ref: ref, Region: region, AcceptDataLoss: true}); err != nil {
-				t.Fatal(err)
-			}
-		}
-		if l, _ := us.view().Family(ref); l.Suspended || l.Shared.Version.GenBy != "us-east-1" {
-			t.Errorf("level %d: after the fences, the key is at %v and suspended: %v", level, l.Shared.Version, l.Suspended)
-		}
-		w.check(t)
 	}
+	if wait := us.view().RecoveryWait(); wait == nil || !slices.Contains(wait.Awaited, fence.Region) {
+		t.Fatalf("the recovery waits for %v, want %s too", wait, fence.Region)
+	}
+
+	_, err := w.decide(us, "", fence)
+	if apiErr, ok := errors.AsType[*kmsapi.Error](err); !ok || apiErr.Code != kmsapi.ConflictException {
+		t.Errorf("a fence without AcceptDataLoss returned %v, want ConflictException", err)
+	}
+	for _, region := range us.view().RecoveryWait().Awaited {
+		if _, err := w.decide(us, "", keyengine.FenceLost{Ref: ref, Region: region, AcceptDataLoss: true}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if l, _ := us.view().Family(ref); l.Suspended || l.Shared.Version.GenBy != "us-east-1" {
+		t.Errorf("after the fences, the key is at %v and suspended: %v", l.Shared.Version, l.Suspended)
+	}
+	w.check(t)
 }

@@ -44,8 +44,7 @@ type fixture struct {
 	watch    func(*testRegion, keyengine.Command, keyengine.Facts)
 
 	cluster       []string // Facts.Regions
-	sameBinary    bool
-	rotationTime  int64 // milliseconds
+	rotationTime  int64    // milliseconds
 	deletionDelay int64
 }
 
@@ -61,16 +60,35 @@ func newFixture(regions ...string) *fixture {
 	quoted, _ := json.Marshal(policy.Default("aws", account))
 	w.names["$defaultPolicy"] = string(quoted[1 : len(quoted)-1])
 	for _, r := range regions {
-		w.byRegion[r] = &testRegion{place: keyengine.Place{Partition: "aws", Region: r}, rows: new(rows.Memory)}
+		s := &testRegion{place: keyengine.Place{Partition: "aws", Region: r}}
+		s.load(keyengine.LevelRaised{Level: keyengine.FeatureLevel})
+		w.byRegion[r] = s
 	}
 	return w
+}
+
+// load replaces the Region's log, and rebuilds its rows without their secrets.
+func (s *testRegion) load(log ...keyengine.Event) {
+	s.rows, s.log = new(rows.Memory), log
+	for _, e := range log {
+		keyengine.Evolve(s.rows, s.place, e)
+	}
+}
+
+// storeAtLevel gives the Region the log of an earlier release, which wrote each event as downgrade returns it.
+func (s *testRegion) storeAtLevel(level uint32, downgrade func(keyengine.Event) keyengine.Event) {
+	log := []keyengine.Event{keyengine.LevelRaised{Level: level}}
+	for _, e := range s.log[1:] {
+		log = append(log, downgrade(e))
+	}
+	s.load(log...)
 }
 
 func (s *testRegion) view() *keyengine.View { return keyengine.NewView(s.rows, s.place) }
 
 func (w *fixture) facts(acct string) keyengine.Facts {
 	return keyengine.Facts{
-		Now: w.now, RequestID: "r", HandoffTimeout: 30_000, DeletionDelay: w.deletionDelay, SameBinary: w.sameBinary,
+		Now: w.now, RequestID: "r", HandoffTimeout: 30_000, DeletionDelay: w.deletionDelay,
 		Regions: w.cluster,
 		Caller:  kmsapi.Principal{Account: acct, ARN: "arn:aws:iam::" + acct + ":root", AccessKeyID: "test"},
 	}

@@ -129,10 +129,9 @@ func (d *draft) newGrant(t *target, in *kmsapi.CreateGrantRequest) (Grant, error
 		Retiring:   retiring,
 		RetiringID: d.idOf(retiring),
 		Name:       val(in.Name),
-	}
-	if d.Level() >= levelGrantFields {
-		g.GranteeField = serviceField(grantee, in.GranteeServicePrincipal)
-		g.RetiringField = serviceField(retiring, in.RetiringServicePrincipal)
+
+		GranteeField:  serviceField(grantee, in.GranteeServicePrincipal),
+		RetiringField: serviceField(retiring, in.RetiringServicePrincipal),
 	}
 	if in.Constraints != nil {
 		g.SourceARN = val(in.Constraints.SourceArn)

@@ -6,14 +6,13 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/meridian-kms/meridian/keyengine"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
 // A control character takes six bytes in JSON, so one page of these grants would have over 4 MiB.
 func TestPageOfLargeGrantsEndsEarly(t *testing.T) {
 	const grants, maxPageBytes = 100, 2 << 20
-	w := newRoleFixture(t, keyengine.Level21)
+	w := newRoleFixture(t)
 	root := "arn:aws:iam::" + account + ":root"
 	context := map[string]string{}
 	for i := range 8 {

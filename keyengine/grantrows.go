@@ -103,7 +103,7 @@ func (v *View) findNamedGrant(key Ref, g *Grant) (id string, ok bool) {
 	if g.Name == "" {
 		return "", false
 	}
-	// Grants from before levelSessionIDs lack the IDs of sessions, and those from before levelPrincipalIDs all IDs.
+	// Grants from before Level16 lack the IDs of sessions, and those from before Level13 all IDs.
 	for _, ids := range [][2]string{
 		{g.GranteeID, g.RetiringID},
 		{exceptSession(g.GranteeID), exceptSession(g.RetiringID)},

@@ -170,9 +170,15 @@ func TestListGrantsKeepsServiceFields(t *testing.T) {
 		request := fmt.Sprintf(`{"KeyId":"$k1","Name":"n","Operations":["Decrypt"],"Grantee%s":%q,"Retiring%s":%q%s}`,
 			tt.named.grantee, logs, tt.named.retiring, logs, tt.constraints)
 		for level, want := range map[uint32]fields{keyengine.Level18: tt.atLevel18, keyengine.Level19: tt.named} {
-			w := newRoleFixture(t, level)
+			w := newRoleFixture(t)
 			w.as(w.admin, "CreateGrant", request)
-			w.raise(keyengine.Level19)
+			w.s.storeAtLevel(level, func(e keyengine.Event) keyengine.Event {
+				if created, ok := e.(keyengine.GrantCreated); ok && level < keyengine.Level19 {
+					created.Grant.GranteeField, created.Grant.RetiringField = "", ""
+					return created
+				}
+				return e
+			})
 			w.as(w.admin, "CreateGrant", request) // must find the named grant
 
 			grants := w.as(w.admin, "ListGrants", `{"KeyId":"$k1"}`).(*kmsapi.ListGrantsResponse).Grants

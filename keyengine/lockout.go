@@ -18,9 +18,6 @@ func (v *View) checkNewPolicy(f Facts, ref Ref, t *target, doc *policy.Document,
 	if err := doc.CheckConditions(); err != nil && !f.Seeding { // seed files may use any condition key
 		return asAPIError(err)
 	}
-	if err := v.checkPolicySyntax(f, v.place.Region, keyPolicySyntax(doc)); err != nil {
-		return err
-	}
 	if f.Identify != nil {
 		for _, name := range doc.ARNs() {
 			if _, ok := f.Identify(name); !ok {

@@ -4,7 +4,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/meridian-kms/meridian/keyengine"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
@@ -21,7 +20,7 @@ func onResource(element string) string {
 }
 
 func TestResourceOfKeyPolicy(t *testing.T) {
-	w := newRoleFixture(t, keyengine.Level16)
+	w := newRoleFixture(t)
 	for element, matches := range map[string]bool{
 		`"Resource":"` + keyPrefix + `$k1"`:                       true,
 		`"Resource":"` + keyPrefix + `*"`:                         true,
@@ -50,26 +49,21 @@ func TestResourceOfKeyPolicy(t *testing.T) {
 	}
 }
 
-// Nodes below Level16 cannot parse these policies, so they must not reach the log.
-func TestRelaxedKeyPoliciesWaitForUpgrade(t *testing.T) {
+func TestRelaxedKeyPolicies(t *testing.T) {
 	for _, text := range []string{
 		`{"Statement":[{` + rootStatement + `,"Resource":"*"}]}`,
 		onResource(`"Resource":["*","` + keyPrefix + `*"]`),
 		onResource(`"NotResource":"` + keyPrefix + `other"`),
+		onResource(`"Resource":"*","Condition":{"StringNotEquals":{"kms:ViaService":[]}}`),
 	} {
-		w := newRoleFixture(t, keyengine.Level15)
-		w.as(w.admin, "PutKeyPolicy", putPolicy(onResource(`"Resource":["*","*"]`)))
-		if err := w.try(t, w.s, w.admin, "PutKeyPolicy", putPolicy(text)); codeOf(err) != kmsapi.KMSInternalException {
-			t.Errorf("%s at level 15: %v", text, err)
-		}
-		w.raise(keyengine.Level16)
+		w := newRoleFixture(t)
 		w.as(w.admin, "PutKeyPolicy", putPolicy(text))
 		w.as(w.admin, "DescribeKey", `{"KeyId":"$k1"}`)
 	}
 }
 
 func TestOverlyPermissiveConditions(t *testing.T) {
-	w := newRoleFixture(t, keyengine.Level16)
+	w := newRoleFixture(t)
 	for condition, want := range map[string]string{
 		`"ForAllValues:StringEquals":{"kms:EncryptionContext:app":"x"}`:       "unspecified encryption context.",
 		`"ForAllValues:StringLikeIfExists":{"KMS:encryptioncontext:a/b":"x"}`: "unspecified encryption context.",

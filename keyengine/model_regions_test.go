@@ -58,7 +58,7 @@ func (m *model) makeManaged(region, id, material string) {
 			spec: "SYMMETRIC_DEFAULT", usage: "ENCRYPT_DECRYPT", primary: region, members: []string{region},
 			materials: []modelMaterial{{id: material}}, current: material, period: 365, next: m.now + 365*day,
 		},
-		held: map[string]int64{material: 0}, descriptions: map[string]string{}, grants: map[string]modelGrant{},
+		held: map[string]int64{material: 0}, expired: map[string]int64{}, grants: map[string]modelGrant{},
 	}
 	m.keys[region][id] = k
 	m.aliases[region]["alias/aws/s3"] = &modelAlias{key: id, created: m.now, updated: m.now}
@@ -84,11 +84,16 @@ func (m *model) due(region string, k *modelKey, material string) bool {
 	return did
 }
 
-// expire erases expired imported material and reports whether there was any.
+// expire erases expired imported material, except that which is pending rotation, and reports whether there was any.
 func (k *modelKey) expire(now int64) bool {
 	before := len(k.held)
 	k.mayLoseMaterial(func() {
-		maps.DeleteFunc(k.held, func(_ string, until int64) bool { return until != 0 && until <= now })
+		for id, until := range k.held {
+			if id != k.pending && until != 0 && until <= now {
+				k.expired[id] = until
+				delete(k.held, id)
+			}
+		}
 	})
 	return len(k.held) < before
 }
@@ -116,8 +121,8 @@ func (m *model) primaryOf(id string) (region string, k *modelKey) {
 func (m *model) announce(p *modelKey, region string) {
 	settings := p.pendingReplicas[region]
 	k := &modelKey{
-		id: p.id, state: "Creating", created: m.now, text: settings.text, policy: settings.policy, tags: maps.Clone(settings.tags), modelShared: p.modelShared,
-		held: map[string]int64{}, descriptions: map[string]string{}, grants: map[string]modelGrant{},
+		id: p.id, state: "Creating", created: settings.created, text: settings.text, policy: settings.policy, tags: maps.Clone(settings.tags), modelShared: p.modelShared,
+		held: map[string]int64{}, expired: map[string]int64{}, grants: map[string]modelGrant{},
 		reports: map[string]modelReport{}, pendingReplicas: map[string]modelSettings{},
 	}
 	m.keys[region][k.id] = k
@@ -213,6 +218,5 @@ func (m *model) replicate(k, p *modelKey) {
 			return
 		}
 		maps.DeleteFunc(k.held, func(id string, _ int64) bool { return !k.knows(id) })
-		maps.DeleteFunc(k.descriptions, func(id, _ string) bool { return !k.knows(id) })
 	})
 }

@@ -44,6 +44,7 @@ type modelShared struct {
 type modelMaterial struct {
 	id, how string // how is the rotation type; empty for initial and pending imported material
 	rotated int64
+	text    string // description of imported material
 }
 
 // modelKey is the reference model's state for a key in one Region.
@@ -59,8 +60,8 @@ type modelKey struct {
 	text            string // key description
 	policy          string
 	tags            map[string]string
-	held            map[string]int64  // expiry time of each material in this Region; 0 means never
-	descriptions    map[string]string // descriptions of imported materials
+	held            map[string]int64 // expiry time of each material in this Region; 0 means never
+	expired         map[string]int64 // expiry time of each material that has expired here
 	grants          map[string]modelGrant
 	handoffTo       string // target Region of a primary handoff in progress
 	handoffAt       int64
@@ -80,6 +81,7 @@ type modelReport struct {
 }
 
 type modelSettings struct {
+	created      int64
 	text, policy string
 	tags         map[string]string
 }
@@ -247,7 +249,7 @@ func (m *model) createKey(c *modelCall) string {
 	k := &modelKey{
 		id: c.generatedID, state: "Enabled", initialized: true, created: m.now, text: c.text("Description"), policy: c.text("Policy"), tags: tags,
 		modelShared: modelShared{multi: multi, external: external, spec: spec, usage: usage, primary: c.region, members: []string{c.region}},
-		held:        map[string]int64{}, descriptions: map[string]string{}, grants: map[string]modelGrant{},
+		held:        map[string]int64{}, expired: map[string]int64{}, grants: map[string]modelGrant{},
 		reports: map[string]modelReport{}, pendingReplicas: map[string]modelSettings{},
 	}
 	if external {
@@ -495,7 +497,7 @@ func (m *model) multiRegion(k *modelKey, c *modelCall) string {
 		return "AlreadyExistsException"
 	}
 	k.members = slices.Sorted(slices.Values(append(slices.Clone(k.members), to)))
-	k.pendingReplicas[to] = modelSettings{text: c.text("Description"), policy: c.text("Policy"), tags: tags}
+	k.pendingReplicas[to] = modelSettings{created: m.now, text: c.text("Description"), policy: c.text("Policy"), tags: tags}
 	return ""
 }
 
@@ -559,8 +561,11 @@ func (m *model) importMaterial(k *modelKey, c *modelCall) string {
 		}
 	}
 	k.held[id] = until
+	delete(k.expired, id)
 	if c.has("KeyMaterialDescription") {
-		k.descriptions[id] = c.text("KeyMaterialDescription")
+		k.materials = slices.Clone(k.materials)
+		i := slices.IndexFunc(k.materials, func(mat modelMaterial) bool { return mat.id == id })
+		k.materials[i].text = c.text("KeyMaterialDescription")
 	}
 	enables := k.state == "PendingImport" || k.state == "Disabled" && id != k.pending
 	if enables && k.usable() {
@@ -583,7 +588,6 @@ func (m *model) deleteMaterial(k *modelKey, c *modelCall) string {
 	if id != "" && id == k.pending && k.primary == c.region {
 		k.materials = slices.DeleteFunc(slices.Clone(k.materials), func(mat modelMaterial) bool { return mat.id == id })
 		k.pending = ""
-		delete(k.descriptions, id)
 	}
 	k.mayLoseMaterial(func() { delete(k.held, id) })
 	return ""

@@ -114,8 +114,12 @@ func (k *modelKey) showRotation(out *strings.Builder, region string, now int64) 
 			state = "PENDING_ROTATION"
 		}
 		imported := ""
-		if until, here := k.held[mat.id]; k.external {
-			imported = fmt.Sprintf("%t %d %q", here, until, k.descriptions[mat.id])
+		until, here := k.held[mat.id]
+		if at, expired := k.expired[mat.id]; expired && now < max(at, mat.rotated)+5*60_000 {
+			until, here = at, true
+		}
+		if k.external {
+			imported = fmt.Sprintf("%t %d %q", here, until, mat.text)
 		}
 		fmt.Fprintf(out, "  material %s %s %s %d %s\n", mat.id, state, mat.how, mat.rotated, imported)
 	}

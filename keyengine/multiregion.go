@@ -13,8 +13,7 @@ import (
 
 // ReplicateKey is the command that starts creating a replica of a primary key in another Region.
 // Caller is the client's encoded identity, which lets that Region authorize the client too. If
-// Caller is empty or any Region is below feature level 2, the destination authorizes by the
-// client's ARN alone.
+// Caller is empty, the destination authorizes by the client's ARN alone.
 type ReplicateKey struct {
 	Request *kmsapi.ReplicateKeyRequest
 	Caller  []byte
@@ -37,12 +36,8 @@ func (c ReplicateKey) decide(d *draft) (any, error) {
 		return nil, err
 	}
 
-	key, doc, err := d.newKey(val(in.Policy), val(in.Description), in.Tags)
+	key, _, err := d.newKey(val(in.Policy), val(in.Description), in.Tags)
 	if err != nil {
-		return nil, err
-	}
-	// Check here, because an unreachable destination could reject the policy only after the request has succeeded.
-	if err := d.checkPolicySyntax(d.facts, region, keyPolicySyntax(doc)); err != nil {
 		return nil, err
 	}
 	init := c.replicaInit(d, key)
@@ -77,18 +72,15 @@ func (c ReplicateKey) decide(d *draft) (any, error) {
 // replicaInit returns what the destination Region needs to authorize the client and to create a
 // replica with the properties in key.
 func (c ReplicateKey) replicaInit(d *draft, key Key) family.Init {
-	init := family.Init{
+	return family.Init{
 		Policy:       val(c.Request.Policy), // empty selects the default policy
 		Description:  key.Description,
 		Tags:         key.Tags,
 		By:           d.facts.Caller.ARN,
 		BypassSafety: val(c.Request.BypassPolicyLockoutSafetyCheck),
-		Caller:       d.recordableCaller(c.Caller),
+		Caller:       c.Caller,
+		CreatedAt:    key.CreatedAt,
 	}
-	if d.sharedLevel() >= levelReplicaCreationDate {
-		init.CreatedAt = key.CreatedAt
-	}
-	return init
 }
 
 // maxPendingInit limits the total bytes of the policies, tags and descriptions of replicas that are
@@ -182,10 +174,9 @@ func (c UpdatePrimaryRegion) decide(d *draft) (any, error) {
 	if !arn.ValidRegion(region) {
 		return nil, validationError("PrimaryRegion %s is not a valid Region name.", region)
 	}
-	announced := c.Agreed && d.sharedLevel() >= levelAnnouncedHandoff
-	move := family.UpdatePrimary{To: region, Agreed: c.Agreed, Announced: announced}
-	if caller := d.recordableCaller(c.Caller); len(caller) > 0 {
-		move.By, move.Caller = d.facts.Caller.ARN, caller
+	move := family.UpdatePrimary{To: region, Agreed: c.Agreed}
+	if len(c.Caller) > 0 {
+		move.By, move.Caller = d.facts.Caller.ARN, c.Caller
 	}
 	return nil, d.runFamily(t, move)
 }

@@ -10,21 +10,13 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
-// decideAtLevel runs a command in s as if s and its peer eu-west-1 were at the given feature level.
-func decideAtLevel(t *testing.T, w *fixture, s *testRegion, level uint32, c keyengine.Command) any {
+func mustDecide(t *testing.T, w *fixture, s *testRegion, c keyengine.Command) keyengine.Decision {
 	t.Helper()
-	keyengine.Evolve(s.rows, s.place, keyengine.LevelRaised{Level: keyengine.Level16})
-	keyengine.Evolve(s.rows, s.place, keyengine.PeerLevelSeen{Region: "eu-west-1", Level: level})
-	facts := w.factsAt(s, account)
-	facts.Regions = w.regions()
-	d, err := keyengine.Decide(s.view(), facts, c)
+	d, err := w.decide(s, account, c)
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, e := range d.Events {
-		keyengine.Evolve(s.rows, s.place, e)
-	}
-	return d.Reply
+	return d
 }
 
 func describeIn(t *testing.T, w *fixture, s *testRegion, id string) *kmsapi.KeyMetadata {
@@ -43,12 +35,10 @@ func TestReportedRolesDuringMove(t *testing.T) {
 	)
 	for name, c := range map[string]struct {
 		agreed         bool
-		level          uint32
 		source, target string // roles reported before the offer
 	}{
-		"agreed":      {true, keyengine.Level16, demoted, promoted},
-		"no response": {false, keyengine.Level16, before, replica},
-		"older peer":  {true, keyengine.Level15, before, replica},
+		"agreed":      {true, demoted, promoted},
+		"no response": {false, before, replica},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w, us, eu, ref := replicated(t)
@@ -66,7 +56,7 @@ func TestReportedRolesDuringMove(t *testing.T) {
 				}
 			}
 			request := &kmsapi.UpdatePrimaryRegionRequest{KeyId: &ref.KeyID, PrimaryRegion: new("eu-west-1")}
-			decideAtLevel(t, w, us, c.level, keyengine.UpdatePrimaryRegion{Request: request, Agreed: c.agreed})
+			mustDecide(t, w, us, keyengine.UpdatePrimaryRegion{Request: request, Agreed: c.agreed})
 			want(us, "Updating", c.source, true)
 			want(eu, "Enabled", replica, false)
 			if _, err := w.sendRecord(us, eu, ref, true); err != nil {
@@ -87,22 +77,20 @@ func TestReportedRolesDuringMove(t *testing.T) {
 	}
 }
 
-// A replica keeps the CreationDate of ReplicateKey's response, once every Region can store it.
+// A replica keeps the CreationDate of ReplicateKey's response.
 func TestReplicaCreationDate(t *testing.T) {
-	for level, later := range map[uint32]kmsapi.Timestamp{keyengine.Level15: 5000, keyengine.Level16: 0} {
-		w := newFixture("us-east-1", "eu-west-1")
-		w.must(t, "us-east-1", "CreateKey", `{"MultiRegion":true}`)
-		ref := keyengine.Ref{Account: account, KeyID: w.names["$k1"]}
-		us, eu := w.byRegion["us-east-1"], w.byRegion["eu-west-1"]
-		request := &kmsapi.ReplicateKeyRequest{KeyId: &ref.KeyID, ReplicaRegion: new("eu-west-1")}
-		reply := decideAtLevel(t, w, us, level, keyengine.ReplicateKey{Request: request}).(*kmsapi.ReplicateKeyResponse)
-		w.now += 5000
-		if _, err := w.sendRecord(us, eu, ref, true); err != nil {
-			t.Fatal(err)
-		}
-		if got := *describeIn(t, w, eu, ref.KeyID).CreationDate - *reply.ReplicaKeyMetadata.CreationDate; got != later {
-			t.Errorf("level %d: the replica's CreationDate is %d ms after the response's, want %d", level, got, later)
-		}
+	w := newFixture("us-east-1", "eu-west-1")
+	w.must(t, "us-east-1", "CreateKey", `{"MultiRegion":true}`)
+	ref := keyengine.Ref{Account: account, KeyID: w.names["$k1"]}
+	us, eu := w.byRegion["us-east-1"], w.byRegion["eu-west-1"]
+	request := &kmsapi.ReplicateKeyRequest{KeyId: &ref.KeyID, ReplicaRegion: new("eu-west-1")}
+	reply := mustDecide(t, w, us, keyengine.ReplicateKey{Request: request}).Reply.(*kmsapi.ReplicateKeyResponse)
+	w.now += 5000
+	if _, err := w.sendRecord(us, eu, ref, true); err != nil {
+		t.Fatal(err)
+	}
+	if got, want := *describeIn(t, w, eu, ref.KeyID).CreationDate, *reply.ReplicaKeyMetadata.CreationDate; got != want {
+		t.Errorf("the replica's CreationDate is %d, want the response's, %d", got, want)
 	}
 }
 

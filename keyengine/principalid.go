@@ -28,18 +28,14 @@ type Identified struct {
 // idOf returns the unique ID to store for a principal, or "" if the principal is matched by name
 // only.
 func (d *draft) idOf(principal string) string {
-	if d.facts.Identify == nil || d.Level() < levelPrincipalIDs {
+	if d.facts.Identify == nil {
 		return ""
 	}
 	id, _ := d.facts.Identify(principal)
-	if d.Level() < levelSessionIDs {
-		return exceptSession(id)
-	}
 	return id
 }
 
-// exceptSession returns id, or "" if it is the unique ID of a role session. Those are stored only
-// from levelSessionIDs on, because older nodes would match them with no caller.
+// exceptSession returns id, or "" if it is the unique ID of a role session. Those are stored only from Level16 on.
 func exceptSession(id string) string {
 	if strings.Contains(id, ":") {
 		return ""

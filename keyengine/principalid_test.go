@@ -38,20 +38,13 @@ const (
 
 var appPolicy = delegatingPolicy(`{"Effect":"Allow","Principal":{"AWS":["` + app + `"]},"Action":"kms:*","Resource":"*"}`)
 
-func newRoleFixture(t *testing.T, level uint32) *roleFixture {
+func newRoleFixture(t *testing.T) *roleFixture {
 	w := &roleFixture{fixture: newFixture("us-east-1"), t: t, iam: iam{app: first}}
 	w.s = w.byRegion["us-east-1"]
-	w.raise(level)
 	w.admin = w.caller(t, policy.User, "user/admin", account, nil, allow("kms:*", "*"))
 	w.admin.Identify = w.iam.identify
 	w.as(w.admin, "CreateKey", `{"Policy":"`+quote(appPolicy)+`"}`)
 	return w
-}
-
-func (w *roleFixture) raise(level uint32) {
-	if _, err := w.decide(w.s, account, keyengine.RaiseLevel{Level: level}); err != nil {
-		w.t.Fatal(err)
-	}
 }
 
 func (w *roleFixture) as(f keyengine.Facts, op, body string) any {
@@ -87,7 +80,7 @@ func (w *roleFixture) policyNames(want string) {
 // TestRecreatedRoleLosesPolicyAccess checks that a re-created role has no access until the key
 // policy is put again.
 func TestRecreatedRoleLosesPolicyAccess(t *testing.T) {
-	w := newRoleFixture(t, keyengine.Level13)
+	w := newRoleFixture(t)
 	w.policyNames(app)
 	if !w.may("DisableKey") {
 		t.Error("the role that the policy names is denied")
@@ -123,7 +116,7 @@ func TestRecreatedRoleLosesPolicyAccess(t *testing.T) {
 // TestRecreatedRoleLosesGrants checks that a re-created role can neither use nor retire the old
 // role's grants.
 func TestRecreatedRoleLosesGrants(t *testing.T) {
-	w := newRoleFixture(t, keyengine.Level13)
+	w := newRoleFixture(t)
 	w.as(w.admin, "PutKeyPolicy", `{"KeyId":"$k1","Policy":"`+quote(delegatingPolicy())+`"}`)
 	grant := `{"KeyId":"$k1","GranteePrincipal":"` + app + `","RetiringPrincipal":"` + app + `","Operations":["DescribeKey"],"Name":"n"}`
 	made := w.as(w.admin, "CreateGrant", grant).(*kmsapi.CreateGrantResponse)
@@ -154,10 +147,20 @@ func TestRecreatedRoleLosesGrants(t *testing.T) {
 // TestPrincipalsBeforeLevel13MatchByName checks that policies and grants stored below Level13 keep
 // matching by name after an upgrade.
 func TestPrincipalsBeforeLevel13MatchByName(t *testing.T) {
-	w := newRoleFixture(t, keyengine.Level12)
+	w := newRoleFixture(t)
 	grant := `{"KeyId":"$k1","GranteePrincipal":"` + app + `","Operations":["DescribeKey"],"Name":"n"}`
 	before := w.as(w.admin, "CreateGrant", grant).(*kmsapi.CreateGrantResponse)
-	w.raise(keyengine.Level13)
+	w.s.storeAtLevel(keyengine.Level12, func(e keyengine.Event) keyengine.Event {
+		switch e := e.(type) {
+		case keyengine.KeyCreated:
+			e.Key.PolicyIDs = nil
+			return e
+		case keyengine.GrantCreated:
+			e.Grant.GranteeID = ""
+			return e
+		}
+		return e
+	})
 	if again := w.as(w.admin, "CreateGrant", grant).(*kmsapi.CreateGrantResponse); *again.GrantId != *before.GrantId {
 		t.Error("repeating CreateGrant after the upgrade created a new grant")
 	}

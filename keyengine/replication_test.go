@@ -184,40 +184,6 @@ func TestHearRecordsSenderLife(t *testing.T) {
 	w.check(t)
 }
 
-// TestSharedLevel checks that SharedLevel is the lowest feature level in the cluster. An unknown
-// Region counts as level 1, and a restored Region may drop to a lower level.
-func TestSharedLevel(t *testing.T) {
-	w := newFixture("us-east-1")
-	us := w.byRegion["us-east-1"]
-	all := []string{"us-east-1", "eu-west-1", "ap-southeast-2"}
-	see := func(region string, life uint64, level uint32) keyengine.Command {
-		return keyengine.SeePeer{Region: region, Life: life, Level: level}
-	}
-	for _, step := range []struct {
-		what   string
-		c      keyengine.Command
-		events int
-		want   uint32
-	}{
-		{"peer levels are ignored below Level2", see("eu-west-1", 1, 2), 1, 1},
-		{"only the local level is raised", keyengine.RaiseLevel{Level: keyengine.Level2}, 1, 1},
-		{"one of two", see("eu-west-1", 1, 2), 1, 1},
-		{"all", see("ap-southeast-2", 1, 3), 2, 2},
-		{"again", see("ap-southeast-2", 1, 3), 0, 2},
-		{"a new life announces no level", see("eu-west-1", 2, 0), 1, 2},
-		{"the new life has a lower level", see("eu-west-1", 2, 1), 1, 1},
-		{"a stale life is ignored", see("eu-west-1", 1, 2), 0, 1},
-	} {
-		d, err := w.decide(us, "", step.c)
-		if got := us.view().SharedLevel(all); err != nil || len(d.Events) != step.events || got != step.want {
-			t.Errorf("%s: %d events, level %d, %v", step.what, len(d.Events), got, err)
-		}
-	}
-	if got := us.view().SharedLevel(nil); got != 1 {
-		t.Errorf("any Region: level %d", got)
-	}
-}
-
 func TestPeerLifeAndSealingStepAreMonotonic(t *testing.T) {
 	w := newFixture("us-east-1")
 	us := w.byRegion["us-east-1"]

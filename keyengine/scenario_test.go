@@ -28,7 +28,6 @@ import (
 //	wait 7d                                advance every clock, without running scheduled work
 //	due us-east-1                          run the scheduled work that is due
 //	advance us-east-1 7d                   set one Region's clock offset
-//	upgrade                                raise every Region to the newest feature level
 //	lag 2m 48h                             set the duration of rotations and the delay of a primary's deletion
 //	next us-east-1                         print the upcoming scheduled work
 //	managed us-east-1 alias/aws/s3         create an AWS managed key
@@ -85,14 +84,6 @@ func (s *scenario) run(t *testing.T, d *datadriven.TestData) string {
 	case "advance":
 		dec, err := s.w.decide(s.region(t, d, arg(0)), "", keyengine.AdvanceClock{Offset: duration(t, d, arg(1))})
 		return s.formatEvents(t, dec.Events, err)
-	case "upgrade":
-		s.w.sameBinary = true
-		for _, at := range s.w.byRegion {
-			if _, err := s.w.decide(at, "", keyengine.RaiseLevel{Level: keyengine.FeatureLevel}); err != nil {
-				t.Fatal(err)
-			}
-		}
-		return ""
 	case "lag":
 		s.w.rotationTime, s.w.deletionDelay = duration(t, d, arg(0)), duration(t, d, arg(1))
 		return ""

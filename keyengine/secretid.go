@@ -38,17 +38,6 @@ func (v *View) KeySecret(ref Ref, id family.MaterialID) (leaf uint64, wrapped []
 	return v.Secret(SecretID(ref, l, id))
 }
 
-// needsScope reports whether newly imported key material id must be scoped to the account of its key, ref.
-//
-// Older nodes cannot store scoped material. Below levelScopedImports, needsScope is therefore true only if the
-// import would overwrite another account's material. The leader then rejects it until all nodes are upgraded.
-func (d *draft) needsScope(ref Ref, id family.MaterialID) bool {
-	if d.Level() < levelScopedImports {
-		return heldByOtherAccount(d.rows, ref, id)
-	}
-	return len(keysOfOtherAccounts(d.rows, ref)) > 0
-}
-
 // heldByOtherAccount reports whether an account other than ref's holds key material id unscoped.
 func heldByOtherAccount(r rows.Reader, ref Ref, id family.MaterialID) bool {
 	return slices.ContainsFunc(keysOfOtherAccounts(r, ref), func(l *family.MemberState) bool {

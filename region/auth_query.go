@@ -186,11 +186,6 @@ func (r *Region) validatePolicy(text string) (*policy.Document, Explanation) {
 	return doc, e
 }
 
-// CheckSessionPolicy applies [keyengine.View.CheckSessionPolicy] to this node's state.
-func (r *Region) CheckSessionPolicy(doc *policy.Document) *kmsapi.Error {
-	return r.view().CheckSessionPolicy(r.systemFacts(), doc)
-}
-
 // ServedRequest is one permission of a request in the Region's own audit log.
 type ServedRequest struct {
 	RecordedRequest

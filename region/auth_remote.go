@@ -38,25 +38,15 @@ func (w *writer) remoteCaller(call *kmsapi.Call, authorized bool) ([]byte, error
 	t := caller.RemoteCaller()
 	t.RequestID = call.RequestID
 	t.SourceIP, t.UserAgent = call.SourceIP, call.UserAgent
-	if w.clusterLevel() >= levelFinalPrecheck {
-		t.RequestTime, t.Authorized = w.Now(), authorized
-		if caller.IsService() {
-			t.SourceARN, t.SourceAccount = call.SourceARN, call.SourceAccount
-		}
+	t.RequestTime, t.Authorized = w.Now(), authorized
+	if caller.IsService() {
+		t.SourceARN, t.SourceAccount = call.SourceARN, call.SourceAccount
 	}
 	b, err := t.Encode()
 	if err != nil {
 		return nil, kmsapi.Errorf(kmsapi.LimitExceededException, "%v.", err)
 	}
 	return b, nil
-}
-
-// clusterLevel returns the highest feature level that every Region is known to support.
-func (w *writer) clusterLevel() uint32 {
-	if w.SameBinary {
-		return w.Level()
-	}
-	return w.view().SharedLevel(w.regions())
 }
 
 // setRemoteCaller prepares this Region to authorize a ReplicateKey or UpdatePrimaryRegion request that
@@ -91,7 +81,7 @@ func (az *authorizer) setRemoteCaller(pre replication.ConsentRequest, facts *key
 		if !ok {
 			return az.unknownPrincipal(callerARN)
 		}
-	default: // a key record below feature level 2 has no caller
+	default: // the key returns after a recovery, or an earlier release left the caller out of the key record
 		return nil
 	}
 

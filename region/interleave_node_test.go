@@ -240,7 +240,6 @@ func newExecution(state *checkpoint, index int, ring *keyring.Ring) *execution {
 	e.node = region.NewManual(region.Config{
 		Place:       placeOf(index),
 		Regions:     interleavedRegions,
-		SameBinary:  true,
 		Nodes:       1,
 		Store:       e,
 		Log:         e,

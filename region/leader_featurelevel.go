@@ -8,14 +8,11 @@ import (
 	"github.com/meridian-kms/meridian/keyengine"
 )
 
-// Feature gates: the feature level from which a Region uses each feature.
+// Feature gates for a node whose state is still that of an earlier release.
 const (
-	levelLogTruncation   = keyengine.Level12 // archived records are removed from the event log
 	levelReadLeases      = keyengine.Level12 // a new leader waits for its predecessor's leases to expire
 	levelShredding       = keyengine.Level12 // each key material has its own wrapping key
 	levelSnapshotMarkers = keyengine.Level12 // a Raft snapshot can refer to the state on disk
-	levelCompression     = keyengine.Level15 // large Raft entries are compressed
-	levelFinalPrecheck   = keyengine.Level16 // an encoded caller has the request's context and the precheck's result
 )
 
 // levelInterval is how often the leader checks whether the Region's feature level can be raised.
@@ -26,20 +23,19 @@ func (st *state) Level() uint32 { return st.view().Level() }
 
 // Archived tells the leader that the log records up to last have been copied to the archive. Its
 // next log record carries that position, which lets all nodes truncate their event logs. The call
-// has no effect on a follower, below feature level 12, or if that record does not commit, so the
-// caller must check and retry.
+// has no effect on a follower, or if that record does not commit, so the caller must check and retry.
 func (w *writer) Archived(last eventlog.Link) { w.archived.Store(&last) }
 
-// raiseLevel raises the Region's feature level to the highest one that every node supports. It does
-// nothing while any node is unreachable, because that node's version is unknown.
+// raiseLevel raises the Region's feature level to the highest one that every node supports. While a node is
+// unreachable, that is keyengine.BaseLevel, because its version is unknown.
 func (r *Region) raiseLevel(ctx context.Context) {
 	current := r.Level()
 	if r.Able == nil || current >= keyengine.FeatureLevel {
 		return
 	}
 	supported, err := r.Able(ctx)
-	supported = min(supported, keyengine.FeatureLevel)
-	if err != nil || supported <= current {
+	supported = min(max(supported, keyengine.BaseLevel), keyengine.FeatureLevel)
+	if supported <= current {
 		r.Logger.Debug("feature level not raised", "level", current, "supported", supported, "err", err)
 		return
 	}
@@ -50,9 +46,6 @@ func (r *Region) raiseLevel(ctx context.Context) {
 	if err := r.proposeInternal(ctx, p, keyengine.RaiseLevel{Level: supported}, nil); err != nil {
 		r.Logger.Warn("failed to raise the feature level; will retry", "level", current, "to", supported, "err", err)
 		return
-	}
-	if r.relay != nil {
-		r.relay.LevelRaised()
 	}
 	r.Logger.Info("feature level raised: releases that do not support it can no longer run in this Region",
 		"from", current, "to", supported)

@@ -22,7 +22,7 @@ import (
 // The next feature level's events are written only after every node supports that level.
 func TestLevelRises(t *testing.T) {
 	var able atomic.Uint32
-	able.Store(1)
+	able.Store(keyengine.BaseLevel)
 	fx := newFixtureWith(t, fixtureConfig{
 		place: place, regions: []string{place.Region}, logger: slog.New(slog.DiscardHandler),
 		able: func(context.Context) (uint32, error) {
@@ -42,10 +42,10 @@ func TestLevelRises(t *testing.T) {
 		fx.do(0, "UpdateKeyDescription", input("KeyId", *key.KeyMetadata.KeyId, "Description", ""), nil)
 		return *d.KeyMetadata.Description
 	}
-	for _, n := range []uint32{1, 0} {
+	for _, n := range []uint32{keyengine.BaseLevel, 0} {
 		able.Store(n)
 		fx.nodes[0].RaiseLevel(t.Context())
-		if got := describe(); got != "text" || fx.nodes[0].Level() != 1 {
+		if got := describe(); got != "text" || fx.nodes[0].Level() != keyengine.BaseLevel {
 			t.Errorf("before all nodes support the next level: level %d, %q", fx.nodes[0].Level(), got)
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -21,34 +22,6 @@ import (
 	"github.com/meridian-kms/meridian/region/peer/lease"
 )
 
-// tooNew returns a command that the engine accepts but the proposer cannot write, because its
-// events need a feature level above a new Region's. The command receives a replica's key record
-// with caller details.
-func tooNew(t *testing.T) keyengine.Command {
-	west, state := keyengine.Place{Partition: "aws", Region: "us-west-2"}, new(rows.Memory)
-	ref := keyengine.Ref{Account: "111122223333", KeyID: arn.NewKeyID([16]byte{1}, true)}
-	facts := keyengine.Facts{Now: 1, Caller: kmsapi.Principal{Account: ref.Account}}
-	for _, c := range []keyengine.Command{
-		keyengine.CreateKey{Request: &kmsapi.CreateKeyRequest{MultiRegion: new(true)}, KeyID: ref.KeyID, Material: keyengine.NewMaterial{ID: family.MaterialID{1}}},
-		keyengine.ReplicateKey{Request: &kmsapi.ReplicateKeyRequest{KeyId: &ref.KeyID, ReplicaRegion: new("us-east-1")}},
-	} {
-		d, err := keyengine.Decide(keyengine.NewView(state, west), facts, c)
-		if err != nil {
-			t.Fatal(err)
-		}
-		for _, e := range d.Events {
-			keyengine.Evolve(state, west, e)
-		}
-	}
-	l, _ := keyengine.NewView(state, west).Family(ref)
-	for i := range l.Shared.Members {
-		if m := &l.Shared.Members[i]; m.Init != nil {
-			m.Init.Caller = []byte("somebody")
-		}
-	}
-	return keyengine.ReceiveRecord{Record: l.Shared}
-}
-
 // A command that fails after being decided must leave the batch unchanged, so that later commands
 // are unaffected and its retry fails too.
 func TestFailedCommandLeavesBatchUnchanged(t *testing.T) {
@@ -56,10 +29,14 @@ func TestFailedCommandLeavesBatchUnchanged(t *testing.T) {
 		place: keyengine.Place{Partition: "aws", Region: "us-east-1"}, state: new(rows.Memory),
 		now: func(int64) int64 { return 1 }, logger: slog.New(slog.DiscardHandler),
 	})
-	command := tooNew(t)
+	command := keyengine.CreateKey{ // the engine accepts it, but the proposal lacks the material's secret
+		Request: &kmsapi.CreateKeyRequest{}, KeyID: arn.NewKeyID([16]byte{1}, false),
+		Material: keyengine.NewMaterial{ID: family.MaterialID{1}},
+	}
+	facts := keyengine.Facts{Caller: kmsapi.Principal{Account: "111122223333"}}
 	for _, attempt := range []string{"the command", "its retry"} {
-		if o := b.decide(&proposal{dedup: make([]byte, 32), command: command}); o.err == nil {
-			t.Errorf("%s succeeded: %s", attempt, o.reply)
+		if o := b.decide(&proposal{dedup: make([]byte, 32), command: command, facts: facts}); !strings.Contains(fmt.Sprint(o.err), "without its secret") {
+			t.Errorf("%s returned %s, %v, want an error about the secret", attempt, o.reply, o.err)
 		}
 	}
 	for row := range b.overlay.Scan(nil, nil) {
@@ -79,27 +56,25 @@ func (l *lastEntry) Append(_ context.Context, entry []byte) (eventlog.Position, 
 	return eventlog.Position{}, nil
 }
 
-// Compression starts after the log record that raises the feature level, so that an older binary
-// can read that record.
-func TestCompressionStartsAfterLevelRaise(t *testing.T) {
-	for _, level := range []uint32{keyengine.Level14, keyengine.Level15} {
-		place, state, log := keyengine.Place{Partition: "aws", Region: "us-east-1"}, new(rows.Memory), new(lastEntry)
-		keyengine.Evolve(state, place, keyengine.LevelRaised{Level: level})
-		b := newBatch(&proposer{
-			place: place, state: state, log: log, now: func(int64) int64 { return 1 }, logger: slog.New(slog.DiscardHandler),
-			hash: func() eventlog.StateHash { return eventlog.StateHash{} }, applied: func() eventlog.Position { return eventlog.Position{} },
-		})
-		b.add(&proposal{command: keyengine.RaiseLevel{Level: keyengine.Level15}, done: make(chan outcome, 1)})
-		for life := range uint64(maxBatch - 1) {
-			b.add(&proposal{command: keyengine.SeePeer{Region: "ap-southeast-2", Life: life + 2}, done: make(chan outcome, 1)})
-		}
-		if err := b.commit(); err != nil {
-			t.Fatal(err)
-		}
-		record, _, err := codec.SplitEntry(log.entry)
-		if compressed := len(log.entry) < len(record); err != nil || compressed != (level == keyengine.Level15) {
-			t.Errorf("at level %d a record of %d bytes is an entry of %d: %v", level, len(record), len(log.entry), err)
-		}
+// The first command of a new log may need the newest events, and the record compression.
+func TestFirstRecordUsesBaseLevel(t *testing.T) {
+	place, state, log := keyengine.Place{Partition: "aws", Region: "us-east-1"}, new(rows.Memory), new(lastEntry)
+	b := newBatch(&proposer{
+		place: place, state: state, log: log, now: func(int64) int64 { return 1 }, logger: slog.New(slog.DiscardHandler),
+		hash: func() eventlog.StateHash { return eventlog.StateHash{} }, applied: func() eventlog.Position { return eventlog.Position{} },
+	})
+	for life := range uint64(maxBatch) {
+		seen := keyengine.SeePeer{Region: "ap-southeast-2", Life: life + 2, Level: keyengine.BaseLevel}
+		b.add(&proposal{command: seen, done: make(chan outcome, 1)})
+	}
+	if err := b.results[0].err; err != nil {
+		t.Errorf("the first command failed: %v", err)
+	}
+	if err := b.commit(); err != nil {
+		t.Fatal(err)
+	}
+	if record, _, err := codec.SplitEntry(log.entry); err != nil || len(log.entry) >= len(record) {
+		t.Errorf("a record of %d bytes is an entry of %d: %v", len(record), len(log.entry), err)
 	}
 }
 

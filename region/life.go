@@ -75,7 +75,7 @@ func (r *Region) beginLifeAfter(ctx context.Context, remembered uint64) error {
 func (st *state) systemFacts() keyengine.Facts {
 	lag := st.Replication.Current().Lag
 	return keyengine.Facts{
-		Caller: systemPrincipal, Regions: st.regions(), SameBinary: st.SameBinary, Identify: st.identifyFunc,
+		Caller: systemPrincipal, Regions: st.regions(), Identify: st.identifyFunc,
 		HandoffTimeout: st.handoffTimeout(), DeletionDelay: lag.DeletionDelay(st.Place.Region).Milliseconds(),
 	}
 }

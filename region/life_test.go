@@ -44,7 +44,6 @@ func TestLifeBeginsForEveryKey(t *testing.T) {
 			place:   place,
 			regions: []string{place.Region, fenced},
 			logger:  slog.New(slog.DiscardHandler),
-			able:    func(context.Context) (uint32, error) { return keyengine.Level20, nil },
 			wrap:    func(log eventlog.Log) eventlog.Log { return crashingLog{log, &appends, crash} },
 			configure: func(_ int, c *region.Config) {
 				store := c.Store.(statedb.Reads).Store

@@ -6,8 +6,6 @@ import (
 	"errors"
 	"log/slog"
 	"strconv"
-	"strings"
-	"sync/atomic"
 	"testing"
 	"testing/synctest"
 
@@ -31,22 +29,16 @@ type accountKey struct {
 	account string
 }
 
-// twoAccounts starts a Region at the given feature level, and creates the same key in two accounts. upgrade
-// raises the Region to the newest level.
-func twoAccounts(t *testing.T, level uint32) (a, b accountKey, upgrade func()) {
-	var able atomic.Uint32
-	able.Store(level)
+// twoAccounts starts a Region, and creates the same key in two accounts. The first has imported sharedMaterial before
+// the second had the key, so it uses the unscoped row, as every key of an older release does.
+func twoAccounts(t *testing.T) (a, b accountKey) {
 	fx := newFixtureWith(t, fixtureConfig{
 		place: place, regions: []string{place.Region}, logger: slog.New(slog.DiscardHandler),
-		able: func(context.Context) (uint32, error) { return able.Load(), nil },
 	})
 	fx.lead(0)
-	fx.nodes[0].RaiseLevel(t.Context())
-	upgrade = func() {
-		able.Store(keyengine.FeatureLevel)
-		fx.nodes[0].RaiseLevel(t.Context())
-	}
-	return fx.accountKey("111111111111"), fx.accountKey("222222222222"), upgrade
+	a = fx.accountKey("111111111111")
+	a.importShared()
+	return a, fx.accountKey("222222222222")
 }
 
 func (fx *fixture) accountKey(account string) accountKey {
@@ -126,38 +118,23 @@ func wantUsable(t *testing.T, fx *fixture, keys ...accountKey) {
 }
 
 func TestAccountsImportSameMaterial(t *testing.T) {
-	for name, level := range map[string]uint32{"new": keyengine.FeatureLevel, "upgraded": keyengine.Level16} {
-		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				a, b, upgrade := twoAccounts(t, level)
-				a.importShared()
-				upgrade()
-				b.importShared()
-				wantUsable(t, a.fx, a, b)
-				a.importShared()
-				b.importShared()
-				wantUsable(t, a.fx, a, b)
-				b.must("DeleteImportedKeyMaterial")
-				wantUsable(t, a.fx, a)
-				b.importShared()
-				a.must("DeleteImportedKeyMaterial")
-				wantUsable(t, a.fx, b)
-				b.must("DeleteImportedKeyMaterial")
-				wantUsable(t, a.fx)
-			})
-		})
-	}
-}
-
-func TestImportDuringUpgradeDoesNotOverwrite(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		a, b, _ := twoAccounts(t, keyengine.Level16)
+		a, b := twoAccounts(t)
+		b.importShared()
+		wantUsable(t, a.fx, a, b)
 		a.importShared()
-		_, err := b.try("ImportKeyMaterial", b.importFields()...)
-		if err == nil || !strings.Contains(err.Error(), "requires feature level 17") {
-			t.Errorf("the second import returned %v", err)
-		}
+		b.importShared()
+		wantUsable(t, a.fx, a, b)
+		b.must("DeleteImportedKeyMaterial")
 		wantUsable(t, a.fx, a)
+		b.importShared()
+		a.must("DeleteImportedKeyMaterial")
+		wantUsable(t, a.fx, b)
+		a.importShared() // now both are scoped
+		b.must("DeleteImportedKeyMaterial")
+		wantUsable(t, a.fx, a)
+		a.must("DeleteImportedKeyMaterial")
+		wantUsable(t, a.fx)
 	})
 }
 
@@ -207,9 +184,7 @@ func TestOverwrittenImportIsRepaired(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				a, b, upgrade := twoAccounts(t, keyengine.Level16)
-				a.importShared()
-				upgrade()
+				a, b := twoAccounts(t)
 				b.overwriteAsLevel16()
 				if _, err := a.try("Encrypt", "Plaintext", []byte("x")); !errors.Is(err, keyring.ErrUnwrap) {
 					t.Fatalf("the overwritten key returned %v", err)

@@ -15,14 +15,13 @@ var errStateChanged = errors.New("the state changed while the request was being 
 // facts returns the engine inputs for a read-only request, such as the time and the caller.
 func (st *state) facts(call *kmsapi.Call) keyengine.Facts {
 	return keyengine.Facts{
-		Now:        st.Now(),
-		RequestID:  call.RequestID,
-		Caller:     call.Caller,
-		Regions:    st.regions(),
-		SameBinary: st.SameBinary,
-		Asker:      st.authRequestOf(call),
-		Identify:   st.identifyFunc,
-		Seeding:    call.Seeding,
+		Now:       st.Now(),
+		RequestID: call.RequestID,
+		Caller:    call.Caller,
+		Regions:   st.regions(),
+		Asker:     st.authRequestOf(call),
+		Identify:  st.identifyFunc,
+		Seeding:   call.Seeding,
 	}
 }
 

@@ -19,7 +19,6 @@ func TestLeaderTasksWaitForBeforeStart(t *testing.T) {
 			place:   place,
 			regions: []string{place.Region},
 			logger:  slog.New(slog.DiscardHandler),
-			able:    func(context.Context) (uint32, error) { return keyengine.Level12, nil },
 		})
 		fx.lead(0)
 		time.Sleep(time.Second)
@@ -36,7 +35,7 @@ func TestLeaderTasksWaitForBeforeStart(t *testing.T) {
 				t.Error("a leader's task ran before BeforeStart had returned")
 			}
 			called.Store(true)
-			return keyengine.Level12, nil
+			return keyengine.FeatureLevel, nil
 		}
 		defer region.New(c).Close()
 

@@ -51,7 +51,7 @@ func TestWaitingForSealingKeyIsNotAnAttempt(t *testing.T) {
 func TestAttemptsAreBoundedAndReportBatches(t *testing.T) {
 	sizetest.Slow(t)
 	withFixture(t, reliable, func(fx *fixture) {
-		fx.upgrade()
+		time.Sleep(time.Second) // let the links come up
 		fx.replicateMany(16, time.Minute)
 		sender := fx.regions[east].relay
 		if !slices.ContainsFunc(sender.Attempts(), func(a replication.Attempt) bool { return a.Kind == replication.KindBatch }) {

@@ -12,15 +12,6 @@ import (
 	"github.com/meridian-kms/meridian/replication/membus"
 )
 
-// upgrade raises every Region to feature level 12, and waits for the peers to learn of it.
-func (fx *fixture) upgrade() {
-	for region, s := range fx.regions {
-		fx.do(region, keyengine.RaiseLevel{Level: keyengine.Level12})
-		s.relay.LevelRaised()
-	}
-	time.Sleep(time.Second)
-}
-
 // replicateMany creates n replicated keys while the relay is stopped, so that all are sent together
 // when it restarts, and waits for convergence.
 func (fx *fixture) replicateMany(n int, timeout time.Duration) (refs []keyengine.Ref) {
@@ -70,7 +61,7 @@ func TestBatchesOnLossyNetwork(t *testing.T) {
 // the other parts.
 func TestInvalidBatchPartIsIsolated(t *testing.T) {
 	withFixture(t, reliable, func(fx *fixture) {
-		fx.upgrade()
+		time.Sleep(time.Second) // let the links come up
 		ref := fx.create(east)
 		fx.replicate(east, ref, west)
 		fx.within(time.Second, "converged", func() bool { return fx.converged(ref, east, west) && fx.idle() })

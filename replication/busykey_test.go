@@ -19,7 +19,6 @@ type delays = map[lagprofile.Class]time.Duration
 // replicated returns a key with its primary in east and a replica in west, once nothing is pending.
 func (fx *fixture) replicated() keyengine.Ref {
 	fx.t.Helper()
-	fx.raiseAllLevels()
 	ref := fx.create(east)
 	fx.replicate(east, ref, west)
 	fx.within(time.Minute, "converged", func() bool { return fx.converged(ref, east, west) && fx.idle() })

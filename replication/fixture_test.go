@@ -53,6 +53,7 @@ type fakeRegion struct {
 	afterPrecheck  func()        // if set, is called with mu held when Precheck has decided
 	viewPanics     int           // number of upcoming calls to View that panic
 	proposeErr     error
+	stuckAtLevel   uint32 // if set, the Region rejects newer events, like one of release 1.12.0 at that level
 }
 
 var _ replication.Region = (*fakeRegion)(nil)
@@ -100,7 +101,8 @@ func (s *fakeRegion) append(c keyengine.Command, secrets []eventlog.Secret, chan
 	if err != nil {
 		return d, err
 	}
-	if level := keyengine.NewView(&s.rows, s.place).Level(); slices.ContainsFunc(d.Events, func(e keyengine.Event) bool { return codec.Level(codec.Encode(e)) > level }) {
+	tooNew := func(e keyengine.Event) bool { return codec.Level(codec.Encode(e)) > s.stuckAtLevel }
+	if s.stuckAtLevel > 0 && slices.ContainsFunc(d.Events, tooNew) {
 		return keyengine.Decision{}, kmsapi.Errorf(kmsapi.KMSInternalException, "it needs a feature level that %s does not have", s.place.Region) // mirrors the real proposer
 	}
 	for _, e := range d.Events {
@@ -261,6 +263,7 @@ func withFixture(t *testing.T, o membus.Options, test func(fx *fixture)) {
 			fx.regions[region] = &fakeRegion{
 				place: keyengine.Place{Partition: "aws", Region: region}, ring: ring, bus: fx.network.Join(region), life: 1,
 			}
+			keyengine.Evolve(&fx.regions[region].rows, fx.regions[region].place, keyengine.LevelRaised{Level: keyengine.BaseLevel})
 			peers = append(peers, replication.Peer{Region: region, SigningKey: ring.Public().Signing})
 		}
 		for _, s := range fx.regions {

@@ -17,12 +17,6 @@ func (fx *fixture) createIndependent(region string, ref keyengine.Ref) {
 	fx.do(region, keyengine.CreateKey{Request: &request, KeyID: ref.KeyID, Material: material}, secrets...)
 }
 
-func (fx *fixture) raiseAllLevels() {
-	for region := range fx.regions {
-		fx.do(region, keyengine.RaiseLevel{Level: keyengine.FeatureLevel})
-	}
-}
-
 // deleteKey deletes a key in region, and skips the waiting period.
 func (fx *fixture) deleteKey(region string, ref keyengine.Ref) {
 	fx.t.Helper()
@@ -47,7 +41,6 @@ func TestRecoverySparesIndependentKey(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			withFixture(t, membus.Options{}, func(fx *fixture) {
-				fx.raiseAllLevels()
 				ref := fx.create(east)
 				fx.replicate(east, ref, west)
 				fx.createIndependent(south, ref)
@@ -75,7 +68,6 @@ func TestRecoverySparesIndependentKey(t *testing.T) {
 // TestIndependentKeyDeclinesReplica replicates a key without a precheck, as during a partition.
 func TestIndependentKeyDeclinesReplica(t *testing.T) {
 	withFixture(t, membus.Options{}, func(fx *fixture) {
-		fx.raiseAllLevels()
 		ref := fx.create(east)
 		fx.createIndependent(south, ref)
 		time.Sleep(10 * time.Second) // for the Regions to log their peers
@@ -100,7 +92,6 @@ func TestIndependentKeyDeclinesReplica(t *testing.T) {
 
 func TestRecoveryEndsBesideDeclinedReplica(t *testing.T) {
 	withFixture(t, membus.Options{}, func(fx *fixture) {
-		fx.raiseAllLevels()
 		ref := fx.create(east)
 		fx.createIndependent(south, ref)
 		fx.replicate(east, ref, west, south)
@@ -116,7 +107,6 @@ func TestRecoveryEndsBesideDeclinedReplica(t *testing.T) {
 // TestTombstoneRecoversBesideIndependentKey restores a Region that has had replicas of two keys with the same ID.
 func TestTombstoneRecoversBesideIndependentKey(t *testing.T) {
 	withFixture(t, membus.Options{}, func(fx *fixture) {
-		fx.raiseAllLevels()
 		ref := fx.create(east)
 		fx.createIndependent(south, ref)
 		fx.recoverKey(east, ref) // so that its record is the newer one

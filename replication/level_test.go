@@ -21,7 +21,7 @@ func TestLinkUsesLowerFeatureLevel(t *testing.T) {
 			time.Sleep(10 * time.Second) // let probes exchange the feature levels
 			for from, s := range fx.regions {
 				for _, lag := range s.relay.Lag() {
-					if got := lag.FeatureLevel; got != max(want[[2]string{from, lag.To}], 1) {
+					if got := lag.FeatureLevel; got != max(want[[2]string{from, lag.To}], keyengine.BaseLevel) {
 						t.Errorf("%s: level %d from %s to %s", when, got, from, lag.To)
 					}
 				}
@@ -30,13 +30,14 @@ func TestLinkUsesLowerFeatureLevel(t *testing.T) {
 		raise := func(region string, level uint32) {
 			fx.regions[region].set(func(s *fakeRegion) { keyengine.Evolve(&s.rows, s.place, keyengine.LevelRaised{Level: level}) })
 		}
+		const base = keyengine.BaseLevel
 		holds("at first", nil)
-		raise(east, 3)
+		raise(east, base+2)
 		holds("one Region alone", nil)
-		raise(west, 2)
-		holds("two of three", map[[2]string]uint32{{east, west}: 2, {west, east}: 2})
-		raise(west, 4)
-		holds("the other one is ahead", map[[2]string]uint32{{east, west}: 3, {west, east}: 3})
+		raise(west, base+1)
+		holds("two of three", map[[2]string]uint32{{east, west}: base + 1, {west, east}: base + 1})
+		raise(west, base+3)
+		holds("the other one is ahead", map[[2]string]uint32{{east, west}: base + 2, {west, east}: base + 2})
 	})
 }
 
@@ -46,59 +47,17 @@ func TestLevelIsAnnouncedImmediately(t *testing.T) {
 	withFixture(t, reliable, func(fx *fixture) {
 		time.Sleep(time.Second) // let the links come up
 		for _, region := range []string{east, west} {
-			fx.do(region, keyengine.RaiseLevel{Level: keyengine.Level2})
+			raise := keyengine.LevelRaised{Level: keyengine.BaseLevel + 1}
+			fx.regions[region].set(func(s *fakeRegion) { keyengine.Evolve(&s.rows, s.place, raise) })
 			fx.regions[region].relay.LevelRaised()
 		}
 		fx.within(time.Second, "both know", func() bool {
 			know := 0
 			for _, pair := range [][2]string{{east, west}, {west, east}} {
-				fx.regions[pair[0]].View(func(v *keyengine.View) { know += int(v.PeerLevel(pair[1])) - 1 })
+				fx.regions[pair[0]].View(func(v *keyengine.View) { know += int(v.PeerLevel(pair[1])) - keyengine.BaseLevel })
 			}
 			return know == 2
 		})
-	})
-}
-
-// TestRecordsUseLowestClusterLevel checks that a key record omits newer fields until every Region
-// supports them, since any Region may later receive it. Operations must not block on the upgrade,
-// and peers' feature levels must survive a leader change.
-func TestRecordsUseLowestClusterLevel(t *testing.T) {
-	withFixture(t, reliable, func(fx *fixture) {
-		raise := func(region string, level uint32) { fx.do(region, keyengine.RaiseLevel{Level: level}) }
-		asked := func() (named bool) {
-			ref := fx.create(east)
-			fx.do(east, keyengine.ReplicateKey{Request: &kmsapi.ReplicateKeyRequest{KeyId: &ref.KeyID, ReplicaRegion: new(south)}, Caller: []byte("who asks")})
-			for _, m := range fx.regions[east].family(ref).Shared.Members {
-				named = named || m.Init != nil && len(m.Init.Caller) > 0
-			}
-			fx.within(5*time.Second, "the replica is there", func() bool { return fx.regions[south].family(ref).State == family.Enabled })
-			fx.within(5*time.Second, "both agree", func() bool { return fx.converged(ref, east, south) })
-			fx.do(east, keyengine.UpdatePrimaryRegion{Request: &kmsapi.UpdatePrimaryRegionRequest{KeyId: &ref.KeyID, PrimaryRegion: new(south)}, Caller: []byte("who asks")})
-			if h := fx.regions[east].family(ref).Shared.Handoff; named != (h != nil && len(h.Caller) > 0) {
-				t.Errorf("the replica's record names the caller: %t, the hand-off's: %+v", named, h)
-			}
-			fx.within(5*time.Second, "the primary has moved", func() bool { return fx.regions[south].family(ref).Shared.Primary == south })
-			return named
-		}
-		for _, step := range []struct {
-			region string
-			named  bool
-		}{{east, false}, {south, false}, {west, true}} {
-			raise(step.region, keyengine.Level2)
-			time.Sleep(10 * time.Second) // let probes exchange the feature levels
-			if named := asked(); named != step.named {
-				t.Errorf("after %s was upgraded a record names the caller: %t", step.region, named)
-			}
-		}
-		s := fx.regions[east]
-		s.relay.Stop()
-		fx.network.Cut(east, west, true)
-		fx.network.Cut(west, east, true)
-		fx.lead(s) // a new leader starts with no in-memory state
-		time.Sleep(time.Second)
-		if !asked() {
-			t.Error("the new leader lost the feature level of an unreachable Region")
-		}
 	})
 }
 
@@ -133,23 +92,17 @@ func TestUnreadableMessageSuggestsUpgrade(t *testing.T) {
 	})
 }
 
-// TestRejoinWaitsForUpgrade checks that a fenced replica logs no event that an older node could not apply.
-func TestRejoinWaitsForUpgrade(t *testing.T) {
+// A Region of the last release can be below BaseLevel. It gets a key record that it cannot log once it is upgraded.
+func TestNewerRecordWaitsForUpgrade(t *testing.T) {
 	withFixture(t, reliable, func(fx *fixture) {
 		ref := fx.create(east)
+		fx.regions[west].set(func(s *fakeRegion) { s.stuckAtLevel = keyengine.Level13 })
 		fx.replicate(east, ref, west)
-		converged := func() bool { return fx.converged(ref, east, west) }
-		fx.within(time.Minute, "the replica exists", converged)
-		time.Sleep(time.Second) // for the primary's response to the replica's report
-		before := fx.member(west, ref).Shared.Version
-		fx.do(east, keyengine.FenceLost{Ref: ref, Region: west})
 		time.Sleep(10 * time.Second)
-		if got := fx.member(west, ref).Shared.Version; got != before {
-			t.Errorf("the replica has accepted record %v before its upgrade", got)
+		if fx.regions[west].family(ref).Live() {
+			t.Error("the replica exists before its Region's upgrade")
 		}
-		fx.upgrade()
-		fx.within(time.Minute, "the replica has rejoined", func() bool {
-			return fx.member(east, ref).Shared.Lists(west, fx.member(west, ref).Inc)
-		})
+		fx.regions[west].set(func(s *fakeRegion) { s.stuckAtLevel = 0 })
+		fx.within(time.Minute, "the replica exists", func() bool { return fx.converged(ref, east, west) })
 	})
 }

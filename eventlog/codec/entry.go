@@ -46,7 +46,6 @@ func EncodeEntry(rec *eventlog.Record, secrets []eventlog.Secret) []byte {
 
 // Compress returns entry with its record in Snappy block format, or entry itself if the saving is
 // small. Batched commands compress well, and bbolt rewrites each entry several times as pages fill.
-// Compressed entries require feature level keyengine.Level15.
 func Compress(entry []byte) []byte {
 	record, rest, _ := cutLengthPrefixed(entry)
 	if len(record) < minCompressBytes {

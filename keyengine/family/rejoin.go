@@ -44,14 +44,6 @@ func (d *decision) survives(r *Record) bool {
 	return d.local.Live() && !deleted && !cannotComplete
 }
 
-// CausesRejoin reports whether receiving record r would make region's key rejoin as a replica after
-// being declared lost or replaced as primary. See [Returned] (rule R16).
-func CausesRejoin(region string, l *MemberState, r *Record) bool {
-	d := decision{env: Env{Region: region}, local: *l}
-	_, rejoins := d.rejoins(r)
-	return rejoins && l.Shared.Version.Less(r.Version) && d.survives(r)
-}
-
 // rejoins reports whether the local key must rejoin as a replica under record r. That is so if r no
 // longer lists the key, replaces it as primary without a handoff, or lists it as newly added (a new
 // incarnation). It also returns the incarnation to use from then on.

@@ -198,7 +198,7 @@ func (s *fixture) command(words []string) Command {
 }
 
 func (s *fixture) importCommand(name string, options []string) Command {
-	c := ImportMaterial{Import: Import{ID: material(name)}, Dated: true}
+	c := ImportMaterial{Import: Import{ID: material(name)}}
 	for _, option := range options {
 		if option == "new" {
 			c.New = true

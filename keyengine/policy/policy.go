@@ -75,14 +75,6 @@ func (d *Document) ARNs() iter.Seq2[*Statement, string] {
 	}
 }
 
-// HasEmptyCondition reports whether a condition of the policy has an empty list of values.
-func (d *Document) HasEmptyCondition() bool {
-	isEmpty := func(c Condition) bool { return len(c.Values) == 0 }
-	return slices.ContainsFunc(d.Statements, func(s Statement) bool {
-		return slices.ContainsFunc(s.Conditions, isEmpty)
-	})
-}
-
 // BindIDs returns a copy of the document in which each principal ARN matches only the user or role
 // with the unique ID id(arn). As in AWS, a re-created principal then loses its access. If id
 // returns "", the ARN alone is matched.

@@ -12,7 +12,6 @@ import (
 
 	"github.com/meridian-kms/meridian/keyengine/identity"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
-	"github.com/meridian-kms/meridian/keyengine/policy"
 	"github.com/meridian-kms/meridian/region/api/awsjson"
 	"github.com/meridian-kms/meridian/region/api/sessions"
 	"github.com/meridian-kms/meridian/region/api/sigv4"
@@ -51,8 +50,6 @@ type Config struct {
 	// Observe, if set, is called with each request's outcome before the response is written. It
 	// must not block.
 	Observe func(Outcome)
-	// CheckPolicy, if set, can reject a valid inline session policy before credentials are issued.
-	CheckPolicy func(*policy.Document) *kmsapi.Error
 }
 
 // An Outcome describes a completed STS request, for auditing.
@@ -345,10 +342,6 @@ func checkUserSession(
 
 // issue creates session credentials. The default duration is that of a role session.
 func (h *Handler) issue(s *identity.Session, now time.Time, options sessionOptions) (sessions.Issued, *kmsapi.Error) {
-	if apiErr := h.checkPolicy(s.Policy); apiErr != nil {
-		return sessions.Issued{}, apiErr
-	}
-
 	valid := time.Duration(cmp.Or(options.seconds, defaultRoleSeconds)) * time.Second
 	issued, err := h.config.Sessions.Issue(*s, now, valid)
 	if missing := options.minTokenSize - len(issued.Token); err == nil && missing > 0 {
@@ -365,18 +358,6 @@ func (h *Handler) issue(s *identity.Session, now time.Time, options sessionOptio
 		return issued, internalError()
 	}
 	return issued, nil
-}
-
-// checkPolicy applies Config.CheckPolicy to a session's inline policy, which has already been validated.
-func (h *Handler) checkPolicy(text string) *kmsapi.Error {
-	if text == "" || h.config.CheckPolicy == nil {
-		return nil
-	}
-	doc, err := policy.ParseIdentity(text)
-	if err != nil {
-		return internalError()
-	}
-	return h.config.CheckPolicy(doc)
 }
 
 func internalError() *kmsapi.Error {

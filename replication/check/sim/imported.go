@@ -14,7 +14,7 @@ func (w *simulation) handleMaterial(r, k int) {
 	l := w.local(r, k)
 	switch x := w.rng.IntN(12); {
 	case x < 3 && l.Shared.Pending.IsZero():
-		c := family.ImportMaterial{Import: w.importOf(w.newMaterial(k)), New: true, Dated: true}
+		c := family.ImportMaterial{Import: w.importOf(w.newMaterial(k)), New: true}
 		w.submit(r, k, "Import (new)", c)
 	case x < 10:
 		w.importMissing(k)
@@ -49,7 +49,7 @@ func (w *simulation) importMissing(k int) {
 		}
 		for i := range l.Shared.Materials {
 			if id := l.Shared.Materials[i].ID; !slices.Contains(l.Held, id) {
-				c := family.ImportMaterial{Import: w.importOf(id), Share: w.isPrimary(r, k)}
+				c := family.ImportMaterial{Import: w.importOf(id)}
 				c.Import.Description = regionNames[r]
 				w.submit(r, k, "Import (again)", c)
 				break

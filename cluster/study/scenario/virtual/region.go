@@ -119,7 +119,6 @@ func (n *node) boot() {
 	n.core = region.NewManual(region.Config{
 		Place:       s.place,
 		Regions:     s.world.Regions(),
-		SameBinary:  true,
 		Node:        n.name,
 		Nodes:       len(s.nodes),
 		OtherNodes:  others,

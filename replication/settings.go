@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"reflect"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -54,6 +55,7 @@ type LiveSettings struct {
 
 	mu          sync.Mutex
 	settings    Settings
+	lagChanges  uint64
 	subscribers map[*Relay]struct{}         // Relays to notify of changes
 	exempt      map[keyengine.Ref]time.Time // keys that the lag profile does not delay, and until when
 }
@@ -77,6 +79,9 @@ func (s *LiveSettings) activate(settings Settings) bool {
 	defer s.mu.Unlock()
 	if settings.Version < s.settings.Version {
 		return false
+	}
+	if !reflect.DeepEqual(settings.Lag, s.settings.Lag) {
+		s.lagChanges++
 	}
 	s.settings = settings
 	return true
@@ -158,6 +163,14 @@ func (s *LiveSettings) HandoffTimeout(usual time.Duration) time.Duration {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.settings.Lag.HandoffTimeout(usual)
+}
+
+// LagChanges returns how often the lag profile has changed.
+func (s *LiveSettings) LagChanges() uint64 {
+	s.stored.CatchUp()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.lagChanges
 }
 
 // subscribe registers r to be notified when the settings change.

@@ -168,6 +168,7 @@ func (r *restorer) run(ctx context.Context) error {
 	if allLogsDropped {
 		return fmt.Errorf("%w: no Region has a log record at or before that time", ErrUsage)
 	}
+	r.beginLives()
 	if err := r.adoptClock(); err != nil {
 		return err
 	}
@@ -490,8 +491,8 @@ func parsePoints(until, regions []string) (map[string]statedb.RewriteOptions, er
 }
 
 // restoreRegion replays backup b up to the restore point in o, and creates the Region's node directories
-// from the resulting snapshot. It gives region the public keys of the restored key ring, new node IDs
-// and a new life (recovery epoch). It appends the outcome to r.results.
+// from the resulting snapshot. It gives region the public keys of the restored key ring, and new node IDs.
+// It appends the outcome to r.results.
 func (r *restorer) restoreRegion(
 	ctx context.Context, region *layout.Region, b backup.Info, o statedb.RewriteOptions,
 ) error {
@@ -523,7 +524,6 @@ func (r *restorer) restoreRegion(
 	for i := range region.Nodes {
 		region.Nodes[i].ID = uuid.NewString()
 	}
-	region.NewLife(restored.Life)
 	if err := writeSeededNodes(r.staged, r.file, *region, restored.Ring, snapshotFile, restored.Meta); err != nil {
 		return err
 	}
@@ -532,12 +532,24 @@ func (r *restorer) restoreRegion(
 	return nil
 }
 
+// beginLives gives each Region a life (recovery epoch) above any that a backup has seen. Its own may predate a recovery.
+func (r *restorer) beginLives() {
+	for i := range r.file.Regions {
+		region := &r.file.Regions[i]
+		seen := r.states[i].Life
+		for _, state := range r.states {
+			seen = max(seen, state.Survey.Lives[region.Name])
+		}
+		region.NewLife(seen)
+		r.results[i].Life = region.Life
+	}
+}
+
 func summarizeRestore(region layout.Region, done statedb.Rewritten) Restored {
 	t := Restored{
 		Region:  region.Name,
 		From:    done.From.Seq,
 		Seq:     done.Meta.Seq,
-		Life:    region.Life,
 		Digest:  done.Meta.Digest.String(),
 		Dropped: done.From.Seq - done.Meta.Seq,
 	}

@@ -134,8 +134,10 @@ type HandoffRecord struct {
 type Holding struct {
 	Key *KeyState `json:"key,omitempty"`
 	// ReturnedAt is [keyengine.View.ReturnedAt] for Key. Only [Client.Holdings] sets it.
-	ReturnedAt int64            `json:"returnedAt,omitempty"`
-	Rest       *HoldingsSummary `json:"rest,omitempty"`
+	ReturnedAt int64 `json:"returnedAt,omitempty"`
+	// NewReplicas lists the Regions whose settings the key record still carries. Only [Client.Holdings] sets it.
+	NewReplicas []string         `json:"newReplicas,omitempty"`
+	Rest        *HoldingsSummary `json:"rest,omitempty"`
 }
 
 // HoldingsSummary is the last line of a Region's key listing.

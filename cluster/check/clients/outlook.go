@@ -10,7 +10,7 @@ type outlook struct {
 	mayLoseMaterial, mustLoseMaterial bool
 	mayBeHandedOff                    bool // it may be Updating without a request of the history
 	takenOver                         bool // a restore or takeover may have removed or replaced it
-	mayReturn                         bool // a recovered Region may take its arrival for a return
+	mayReturn                         bool // its Region may have lost it, and get it back disabled
 }
 
 func (m *member) outlookIn(v interval) outlook {

@@ -2,12 +2,12 @@ package clients
 
 import "slices"
 
-// returns says when a key may arrive in its Region disabled. A recovered Region disables a key that it may have had
-// before (rule R13), which is any key whose primary added the Region without knowing of the recovery.
+// returns says when a key may arrive in its Region disabled. A recovered Region disables a key that it has had
+// before (rule R13).
 type returns struct {
-	from        int64      // the first recovery of the Region that can affect the key
-	unconverged []interval // from each restore or takeover in any Region until the Regions have converged
-	additions   []*request // the successful requests that added the Region to the key
+	from      int64      // the first recovery of the Region that can affect the key
+	losses    []interval // each restore or takeover, in any Region
+	additions []*request // the successful requests that added the Region to the key
 }
 
 func (a *analysis) findReturns(m *member) {
@@ -24,9 +24,9 @@ func (a *analysis) findReturns(m *member) {
 		return
 	}
 
-	// A primary that is restored or replaced may not know of an earlier recovery of another Region.
+	// A primary that is restored or replaced can forget an addition, and send the earlier replica again.
 	for _, mark := range slices.Concat(a.restores, a.takeovers) {
-		m.returns.unconverged = append(m.returns.unconverged, a.untilQuiet(mark))
+		m.returns.losses = append(m.returns.losses, interval{mark.At, mark.Until})
 	}
 	m.returns.additions = slices.DeleteFunc(replications, func(r *request) bool { return !r.ok() })
 	if creation != nil { // no Region was added earlier
@@ -42,5 +42,5 @@ func (r *returns) possibleIn(v interval) bool {
 			sinceAddition.start = max(sinceAddition.start, addition.Start)
 		}
 	}
-	return v.end >= r.from && slices.ContainsFunc(r.unconverged, sinceAddition.overlaps)
+	return v.end >= r.from && slices.ContainsFunc(r.losses, sinceAddition.overlaps)
 }

@@ -93,7 +93,7 @@ func TestConsentMustNotBeDenied(t *testing.T) {
 		"replica with a condition":         {edit: replica(withCondition(locksOut), asOwner)},
 		"replica that bypasses the check":  {edit: replica(locksOut, func(i *family.Init) { i.BypassSafety = true })},
 		"replica of a role":                {edit: replica(locksOut, func(i *family.Init) { i.By = role })},
-		"replica after a recovery":         {edit: both(replica(locksOut, asOwner), recoverWest)},
+		"replica after a recovery":         {violation: lockedOut, edit: both(replica(locksOut, asOwner), recoverWest)},
 
 		"move denied before the request": {violation: denied, edit: move(before, deniesMove)},
 		"move denied again":              {violation: denied, edit: move(before, deniesMove, keyPolicy, deniesMove)},

@@ -91,7 +91,7 @@ func (r *replay) noteNewKey(record *Record, e keyengine.KeyCreated, m family.Mem
 	id := replicaID{memberID{keyengine.Ref{Account: e.Account, KeyID: e.KeyID}, r.place.Region}, m.Inc}
 	check := func() error {
 		requested := r.replicas[id]
-		if r.mayHaveLostHistory(id.Ref) { // the replica may be created again, without its settings
+		if m.Init == nil && r.mayHaveLostHistory(id.Ref) { // the replica returns
 			requested = nil
 		}
 		return cmp.Or(
@@ -165,14 +165,14 @@ func (r *replay) needsCause(record *Record, action, reason string, peer memberID
 	r.outcomes = append(r.outcomes, outcome{r, record, what, check})
 }
 
-// noteDisabling requires a cause for a key that is disabled without a request: its Region may have lost it, because it
-// was added to the key in an earlier life (rule R13).
+// noteDisabling requires a key that is disabled without a request to return without its settings (rule R13).
 func (r *replay) noteDisabling(record *Record, t transition, self memberID) {
 	if t.operation == "DisableKey" {
 		return
 	}
-	mayHaveLost := max(memberIn(t.after, t.region).Life, 1) < keyengine.NewView(&r.state, r.place).Life()
-	check := func() error { return require(mayHaveLost, "no request or recovery explains that") }
+	returns := t.before.State == family.Creating && t.after.Shared.InitFor(t.region) == nil
+	recovered := keyengine.NewView(&r.state, r.place).Life() > 1
+	check := func() error { return require(returns && recovered, "no request or recovery explains that") }
 	r.outcomes = append(r.outcomes, outcome{r, record, "disables key " + self.KeyID, check})
 }
 

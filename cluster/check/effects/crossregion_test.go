@@ -144,38 +144,35 @@ func TestRefusalNeedsACause(t *testing.T) {
 }
 
 func TestOnlyALostKeyArrivesDisabled(t *testing.T) {
-	// prepend adds an event to the start of a Region's log.
-	prepend := func(e *editor, region string, event keyengine.Event) {
-		first := &e.Logs[region][0]
-		first.commands = slices.Insert(first.commands, 0, command{events: []keyengine.Event{event}})
-	}
-	arriveDisabled := func(e *editor, addedInLife uint64) {
+	arriveDisabled := func(e *editor, withSettings bool) {
 		record, ref := endWith(e, west, func(created family.ReplicaCreated) family.Event {
 			created.Record.Members = slices.Clone(created.Record.Members)
 			for i := range created.Record.Members {
-				created.Record.Members[i].Life = addedInLife
+				if !withSettings {
+					created.Record.Members[i].Init = nil
+				}
 			}
 			return created
 		})
 		last := &record.commands[len(record.commands)-1]
 		last.events = append(last.events, keyengine.FamilyEvent{Ref: ref, Event: family.KeyDisabled{}})
 	}
+	recoverWest := func(e *editor) {
+		first := &e.Logs[west][0]
+		first.commands = slices.Insert(first.commands, 0, command{events: []keyengine.Event{keyengine.LifeBegun{Life: 2}}})
+	}
 	const unexplained = "disables key .* but no request or recovery explains that"
 	run := recordRun(t)
 	for name, tc := range map[string]testCase{
-		"without a recovery": {violation: unexplained, edit: func(e *editor) { arriveDisabled(e, 0) }},
-		"added before a recovery": {edit: func(e *editor) {
-			arriveDisabled(e, 0)
-			prepend(e, west, keyengine.LifeBegun{Life: 2})
+		"without a recovery": {violation: unexplained, edit: func(e *editor) { arriveDisabled(e, false) }},
+		"without its settings": {edit: func(e *editor) {
+			arriveDisabled(e, false)
+			recoverWest(e)
 		}},
-		"added after a recovery": {violation: unexplained, edit: func(e *editor) {
-			arriveDisabled(e, 2)
-			prepend(e, west, keyengine.LifeBegun{Life: 2})
+		"with its settings": {violation: unexplained, edit: func(e *editor) {
+			arriveDisabled(e, true)
+			recoverWest(e)
 		}},
-		"added for a life that the primary knows to be over": {
-			violation: "the life of the replica's Region is 1, want 2",
-			edit:      func(e *editor) { prepend(e, east, keyengine.PeerSeen{Region: west, Life: 2}) },
-		},
 	} {
 		t.Run(name, func(t *testing.T) { tc.checkViolation(t, run) })
 	}

@@ -2,6 +2,7 @@ package backup
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -25,11 +26,13 @@ type Survey struct {
 	Deletions map[keyengine.Ref]time.Time
 	// Families has each multi-Region key that the state knows, even as deleted.
 	Families map[keyengine.Ref]Family
+	Lives    map[string]uint64 // the latest life of each other Region that the state has seen
 }
 
 // Family is what a Region knows of a multi-Region key.
 type Family struct {
 	Live        bool           // the Region has the key
+	Creating    bool           // the key has yet to arrive whole
 	Incarnation family.Version // of the Region's own member, even if that is deleted
 	Members     []family.Member
 }
@@ -42,6 +45,7 @@ func SurveyState(state rows.Reader, region string) Survey {
 		ClockOffset: time.Duration(v.ClockOffset()) * time.Millisecond,
 		Deletions:   map[keyengine.Ref]time.Time{},
 		Families:    map[keyengine.Ref]Family{},
+		Lives:       maps.Collect(v.Peers()),
 	}
 	var lost []keyengine.Ref
 	for ref, id := range v.Materials() {
@@ -59,7 +63,12 @@ func SurveyState(state rows.Reader, region string) Survey {
 			s.Deletions[ref] = time.Time{}
 		}
 		if member.Shared.Multi {
-			s.Families[ref] = Family{Live: member.Live(), Incarnation: member.Inc, Members: member.Shared.Members}
+			s.Families[ref] = Family{
+				Live:        member.Live(),
+				Creating:    member.State == family.Creating,
+				Incarnation: member.Inc,
+				Members:     member.Shared.Members,
+			}
 		}
 	}
 	return s
@@ -69,7 +78,7 @@ func SurveyState(state rows.Reader, region string) Survey {
 // incarnation.
 func (s Survey) Regains(ref keyengine.Ref, incarnation string) bool {
 	own, known := s.Families[ref]
-	return !known || (!own.Live && own.Incarnation.String() != incarnation)
+	return !known || own.Creating || (!own.Live && own.Incarnation.String() != incarnation)
 }
 
 // KeyARNs returns the ARNs of a Region's keys, sorted and without duplicates.

@@ -28,7 +28,7 @@ func testEditor(t *testing.T, address string, width int) {
 	p.click(`[data-example="Interrupted move"]`)
 	p.click(`#run`)
 	p.waitText(`#races caption`, "7 outcomes")
-	p.waitText(`#races tbody`, "accepts use (move)")
+	p.waitText(`#races tbody`, "accepts use, (move)")
 	p.click(`details:has(.reproduce) summary`)
 	p.waitText(`details[open] .diagram .fault`, "The fault begins")
 	p.audit("outcomes during a fault")
@@ -75,4 +75,21 @@ func testEditor(t *testing.T, address string, width int) {
 
 	p.click(`nav a[href="#/overview"]`)
 	p.waitText(`.regions`, east)
+}
+
+// In the first outcome, the replica has its key record, and the fault keeps the key material from it.
+func TestEditorDrawsOnlyMaterialThatArrived(t *testing.T) {
+	p := open(t, startConsole(t)+"#editor", 1440, 900)
+	p.until("the text is selected", `(e => (e?.focus(), e?.select(), !!e))(document.getElementById('source'))`)
+	p.press("title t", kb.Enter, "in us-east-1 CreateKey MultiRegion=true", kb.Enter, "save $k = KeyId", kb.Enter,
+		"together", kb.Enter, "in us-east-1 ReplicateKey KeyId=$k ReplicaRegion=eu-west-1", kb.Enter,
+		"partition us-east-1 eu-west-1", kb.Enter, "end")
+	p.click(`#run`)
+	p.waitText(`#races caption`, "4 outcomes")
+	labels := func(outcome int) string {
+		return fmt.Sprintf(`[...document.querySelectorAll('#races details')[%d].querySelectorAll('.diagram text')]`+
+			`.map((e) => e.textContent).join(' ')`, outcome-1)
+	}
+	p.until("outcome 1 has only the key record", `(s => s.includes('key record') && !s.includes('and key material'))(`+labels(1)+`)`)
+	p.until("outcome 2 has the key material", labels(2)+`.includes('and key material')`)
 }

@@ -12,7 +12,7 @@ const { button, caption, code, details, div, h1, h2, li, main, ol, p, pre, secti
  * The types below mirror the JSON of editor.go and scenario.Report.
  * @typedef {import('./output.js').VNode} VNode
  * @typedef {{line?: number, message: string}} Problem
- * @typedef {import('./outcome.js').Key & {rotations?: number}} Key
+ * @typedef {import('./outcome.js').Key & {rotations?: number, detail?: string}} Key
  * @typedef {object} Outcome One possible result of a `together` block.
  * @property {Array<{code?: string, keyState?: string}>} responses Parallel to Race.calls.
  * @property {Key[]} keys Parallel to Race.regions.
@@ -124,7 +124,7 @@ function selectLine(line) {
 const lineLink = (line) => button({ type: 'button', class: 'plain', onClick: () => selectLine(line) }, `Line ${line}`);
 
 /** @type {(key: Key) => string} */
-const keyText = (key) => [key.state, key.role, key.rotations && count(key.rotations, 'rotation')].filter(Boolean).join(' ');
+const keyText = (key) => [key.state, key.role, key.rotations && count(key.rotations, 'rotation'), key.detail].filter(Boolean).join(' ');
 
 /** @type {(key: Key, view?: {details?: string[], summary: string}) => VNode} */
 const keyCell = (key, view) => td(

@@ -13,8 +13,8 @@ import { stateName } from './diagram.js';
 /** @type {(key: Key) => import('./diagram.js').KeyState} */
 const keyState = ({ state, role }) => ({ state: state === 'missing' ? '' : state, role });
 
-/** @type {(message: string) => string} */
-const messageName = (message) => message.replace(/ with 0 key material.*/, '').replace(/ with \d.*/, ' and key material');
+/** @type {(message: string, events?: string[]) => string} A receiver can apply a key record in one step, and its material in a later one. */
+const messageName = (message, events) => message.replace(/ with \d.*/, events?.includes('MaterialImported') ? ' and key material' : '');
 
 /** @type {(keys: Key[]) => string} */
 const describe = (keys) => keys.map((key) => `${stateName(keyState(key))} in ${key.region}`).join('; ');
@@ -45,7 +45,7 @@ export function outcomeSequence(race, { steps, keys, healed = [] }, index, ownCh
       rows.push({ kind: 'message', from: region, region: precheck, label: 'precheck' });
       rows.push({ kind: 'message', from: precheck, region, label: 'rejected', fate: 'failed' });
     }
-    if (message) rows.push({ kind: 'message', from, region, label: messageName(message) });
+    if (message) rows.push({ kind: 'message', from, region, label: messageName(message, events) });
     if (key) {
       const ownChoice = events?.map((event) => ownChoices[event.split(/\W/)[0]]).find(Boolean);
       rows.push({ kind: 'commit', region, label: timer ? `Timer: ${timer}` : 'Raft commit', events, ownChoice, state: keyState(key) });

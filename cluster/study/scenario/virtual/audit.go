@@ -62,6 +62,11 @@ func (w *World) Explain(_ context.Context, name string, q adminapi.Question) (ou
 	return out, err
 }
 
+// Authorize has the named Region authorize a request without running it.
+func (w *World) Authorize(ctx context.Context, name string, q adminapi.Question) (adminapi.ExplainResponse, error) {
+	return w.Explain(ctx, name, q)
+}
+
 // replayUntil rebuilds the Region's state at a past log position or time by replaying its committed
 // log.
 func (s *simRegion) replayUntil(until adminapi.Point) (*store, error) {

@@ -2,6 +2,7 @@ package scenario_test
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"maps"
@@ -22,6 +23,7 @@ const (
 
 	rotate        = "in us-east-1 RotateKeyOnDemand KeyId=$k"
 	partitionBoth = "partition us-east-1 eu-west-1"
+	threeMembers  = withReplica + "in us-east-1 ReplicateKey KeyId=$k ReplicaRegion=ap-southeast-2\nwait until converged\n"
 )
 
 // An interruption is the question what a fault does to a request.
@@ -47,7 +49,6 @@ func interruptions() (all []interruption) {
 // interruptionsInThreeRegions returns questions in which a third Region can pass updates on, or is the one that fails.
 func interruptionsInThreeRegions() []interruption {
 	const replicate = "in us-east-1 ReplicateKey KeyId=$k ReplicaRegion=ap-southeast-2"
-	const threeMembers = withReplica + replicate + "\nwait until converged\n"
 	return []interruption{
 		{threeMembers, movePrimary, partitionBoth},
 		{threeMembers, movePrimary, "kill us-east-1 ap-southeast-2"},
@@ -81,7 +82,7 @@ check us-east-1 $k is Enabled PRIMARY and converged`)
 	if report.Verdict != scenario.Passed {
 		t.Fatal(out)
 	}
-	const row = "2 ok Enabled PRIMARY all Updating PRIMARY use (move) Enabled PRIMARY, Enabled REPLICA"
+	const row = "2 ok Enabled PRIMARY all Updating PRIMARY use, (move) Enabled PRIMARY, Enabled REPLICA"
 	if !strings.Contains(strings.Join(strings.Fields(out), " "), row) {
 		t.Errorf("the table lacks the row %q:\n%s", row, out)
 	}
@@ -154,7 +155,7 @@ func TestResultsOfHealingBelowTable(t *testing.T) {
 // Region accepts, which the exported scenario omits because it changes the key.
 func TestExportedInterruptions(t *testing.T) {
 	sizetest.Slow(t)
-	for _, q := range slices.Concat(interruptions(), interruptionsInThreeRegions()) {
+	for _, q := range slices.Concat(interruptions(), interruptionsInThreeRegions(), interruptionsOfOtherKeys()) {
 		race := q.outcomes(t)
 		for i, o := range race.Outcomes {
 			if report, out := runText(t, o.Scenario); report.Verdict != scenario.Passed {
@@ -191,10 +192,11 @@ func acceptedWrites(o *modelcheck.Outcome) (requests []string) {
 	return requests
 }
 
-// TestExportedInterruptionsOnNodes replays each outcome of docs/race-tables.md on real nodes, in virtual time.
+// TestExportedInterruptionsOnNodes replays the outcomes of docs/race-tables.md and of other keys on real nodes, in
+// virtual time.
 func TestExportedInterruptionsOnNodes(t *testing.T) {
 	sizetest.Slow(t)
-	for _, q := range interruptions() {
+	for _, q := range slices.Concat(interruptions(), interruptionsOfOtherKeys()) {
 		for i, o := range q.outcomes(t).Outcomes {
 			t.Run(fmt.Sprint(q, " ", i+1), func(t *testing.T) { checkPassesOnNodes(t, mustParse(t, o.Scenario)) })
 		}
@@ -205,7 +207,7 @@ func TestExportedInterruptionsOnNodes(t *testing.T) {
 // scenarios. The model must have each state in which the key then rests, and each state that the fault's end leads to.
 func TestSweepFindsOnlyModeledStates(t *testing.T) {
 	sizetest.Slow(t)
-	for _, q := range slices.Concat(interruptions(), interruptionsInThreeRegions()) {
+	for _, q := range slices.Concat(interruptions(), interruptionsInThreeRegions(), interruptionsOfOtherKeys()) {
 		race := q.outcomes(t)
 		modeled := map[string]bool{}
 		for _, o := range race.Outcomes {
@@ -221,7 +223,7 @@ func TestSweepFindsOnlyModeledStates(t *testing.T) {
 		}
 		seen := map[string]bool{}
 		for _, schedule := range schedules {
-			state := sweepOnce(t, q.setup+schedule, race)
+			state := sweepOnce(t, q, schedule, race)
 			seen[state] = true
 			if !modeled[state] {
 				t.Errorf("after\n%s\nthe model lacks\n%s\nand has\n%s",
@@ -235,13 +237,19 @@ func TestSweepFindsOnlyModeledStates(t *testing.T) {
 	}
 }
 
-// sweepOnce runs a scenario that has asked for race's request and begun its fault, and describes where the key rests.
-func sweepOnce(t *testing.T, text string, race *scenario.Race) string {
+// sweepOnce runs a schedule that asks for q's request and begins its fault, and describes where the key rests.
+func sweepOnce(t *testing.T, q interruption, schedule string, race *scenario.Race) string {
 	t.Helper()
+	suffixes := map[string]string{}
+	if strings.Contains(q.setup, "Origin=EXTERNAL") {
+		suffixes["ListKeyRotations"] = " IncludeKeyMaterial=ALL_KEY_MATERIAL"
+	}
+	_, account, _ := strings.Cut(q.request, " as ")
+	as := " as " + cmp.Or(account, "000000000000")
 	var lines []string
 	for _, region := range race.Regions {
 		for _, operation := range []string{"DescribeKey", "GetKeyRotationStatus", "ListKeyRotations"} {
-			lines = append(lines, "ask in "+region+" "+operation+" KeyId=$k\n")
+			lines = append(lines, "ask in "+region+" "+operation+" KeyId=$k"+suffixes[operation]+as+"\n")
 		}
 	}
 	queries := strings.Join(lines, "")
@@ -253,7 +261,7 @@ func sweepOnce(t *testing.T, text string, race *scenario.Race) string {
 	if len(race.Regions) > 2 {
 		rest += "wait 3m\n" // for anti-entropy
 	}
-	s := mustParse(t, text+"\n"+rest+queries+end+"\nwait until converged within 3m\n"+queries)
+	s := mustParse(t, q.setup+schedule+"\n"+rest+queries+end+"\nwait until converged within 3m\n"+queries)
 
 	var responses []*scenario.Response
 	for _, step := range runWithResponses(t, s, simulated(t, s, 1)).Steps {
@@ -262,14 +270,15 @@ func sweepOnce(t *testing.T, text string, race *scenario.Race) string {
 		}
 	}
 	perRound := 3 * len(race.Regions)
-	keys, views := readKeys(t, race.Regions, responses[1:1+perRound])
-	healed, _ := readKeys(t, race.Regions, responses[1+perRound:])
+	keys, views := readKeys(t, race, responses[1:1+perRound])
+	healed, _ := readKeys(t, race, responses[1+perRound:])
 	return describeRest(responses[0].Code, keys, views, healed)
 }
 
 // readKeys converts each Region's responses to DescribeKey, GetKeyRotationStatus and ListKeyRotations.
-func readKeys(t *testing.T, regions []string, responses []*scenario.Response) ([]modelcheck.Key, []modelcheck.View) {
+func readKeys(t *testing.T, race *scenario.Race, responses []*scenario.Response) ([]modelcheck.Key, []modelcheck.View) {
 	t.Helper()
+	regions := race.Regions
 	keys, views := make([]modelcheck.Key, len(regions)), make([]modelcheck.View, len(regions))
 	for i, region := range regions {
 		own := responses[3*i : 3*i+3]
@@ -292,7 +301,8 @@ func readKeys(t *testing.T, regions []string, responses []*scenario.Response) ([
 				}
 			}
 			OnDemandRotationStartDate *float64
-			Rotations                 []any
+			RotationPeriodInDays      int
+			Rotations                 []struct{ RotationType, KeyMaterialState, ImportState string }
 		}
 		for _, response := range own {
 			if err := json.Unmarshal(response.Output, &out); err != nil {
@@ -300,7 +310,21 @@ func readKeys(t *testing.T, regions []string, responses []*scenario.Response) ([
 			}
 		}
 		config := out.KeyMetadata.MultiRegionConfiguration
-		keys[i] = modelcheck.Key{State: out.KeyMetadata.KeyState, Role: config.MultiRegionKeyType, Rotations: len(out.Rotations)}
+		keys[i] = modelcheck.Key{State: out.KeyMetadata.KeyState, Role: config.MultiRegionKeyType}
+		for _, r := range out.Rotations {
+			switch {
+			case r.RotationType != "":
+				keys[i].Rotations++
+			case !strings.HasPrefix(r.KeyMaterialState, "PENDING"): // the first material
+			case r.ImportState == "IMPORTED":
+				keys[i].Detail = modelcheck.NextImported
+			default:
+				keys[i].Detail = modelcheck.NextMissing
+			}
+		}
+		if strings.HasSuffix(race.Calls[0].Operation, "KeyRotation") {
+			keys[i].Detail = strings.Replace(fmt.Sprintf("automatic %dd", out.RotationPeriodInDays), " 0d", " off", 1)
+		}
 		views[i] = modelcheck.View{Primary: config.PrimaryKey.Region, Rotating: out.OnDemandRotationStartDate != nil}
 		for _, replica := range config.ReplicaKeys {
 			views[i].Replicas = append(views[i].Replicas, replica.Region)

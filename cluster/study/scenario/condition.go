@@ -147,7 +147,7 @@ func parseKeyCondition(place, name string, words []string) (condition, error) {
 		return rotationsCondition{place, name, n}, err
 	case len(words) == 3 && words[1] == "=":
 		c := metadataCondition{place, name, words[0], language.Literal(words[2])}
-		return c, checkAssertion("DescribeKey", c.assertion())
+		return c, cmp.Or(checkLiteral(c.path+" = ", words[2]), checkAssertion("DescribeKey", c.assertion()))
 	}
 	return nil, fmt.Errorf("invalid key condition %q: expected `is STATE`, `rotations N` or `PATH = VALUE`",
 		strings.Join(words, " "))

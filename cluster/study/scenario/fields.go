@@ -119,6 +119,15 @@ func continuesList(t reflect.Type, first, word string) bool {
 func (c *requestAction) expandShorthand() error {
 	if slices.Contains(c.expectedCodes, kmsapi.SerializationException) {
 		clear(c.shorthand)
+		return nil
+	}
+	for _, field := range c.fields {
+		name, value, _ := strings.Cut(field, "=")
+		if c.shorthand[name] == nil || namesFile(value) {
+			if err := checkLiteral(name+"=", value); err != nil {
+				return err
+			}
+		}
 	}
 	if slices.Contains(c.expectedCodes, kmsapi.MalformedPolicyDocumentException) {
 		delete(c.shorthand, "Policy")
@@ -135,6 +144,24 @@ func (c *requestAction) expandShorthand() error {
 		default:
 			return fmt.Errorf("%s must be JSON or %s: %w", name, shorthand.Form(t), err)
 		}
+	}
+	return nil
+}
+
+// checkLiteral rejects a value that a shell or the AWS CLI would replace, and that a scenario would take literally.
+// The error has the right form, after prefix.
+func checkLiteral(prefix, value string) error {
+	text, isText := strings.CutPrefix(value, language.Text)
+	switch {
+	case namesFile(value):
+		return fmt.Errorf("a scenario reads no files: write the contents after %s, "+
+			`as text:"CONTENTS" for bytes, or put double quotes around a URL`, prefix)
+	case strings.HasPrefix(text, "'"):
+		return fmt.Errorf("single quotes would be part of the value: write %s%s%q",
+			prefix, strings.TrimSuffix(value, text), strings.Trim(text, "'"))
+	case isText && len(language.Variables(text)) > 0:
+		return fmt.Errorf("a variable does not expand after text: write %s$name for one that was saved from a blob, "+
+			"or %s%s for these very bytes", prefix, prefix, language.Literal(value))
 	}
 	return nil
 }

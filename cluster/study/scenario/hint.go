@@ -47,9 +47,6 @@ func (c *requestAction) bytesHint(vars map[string]any) string {
 		if written == nil || (isText && err == nil) {
 			continue
 		}
-		if namesFile(written) {
-			return "a scenario reads no files: write the contents, as " + field + `=text:"CONTENTS" or in base64`
-		}
 		if len(language.Variables(written)) > 0 { // they do not expand after text:
 			return field + " takes bytes: use a variable that was saved from a blob, or text:WORD"
 		}
@@ -62,9 +59,8 @@ func (c *requestAction) bytesHint(vars map[string]any) string {
 }
 
 // namesFile reports whether the AWS CLI would replace a field's value with the contents of a file.
-func namesFile(value any) bool {
-	text, _ := value.(string)
-	scheme, _, isURL := strings.Cut(unquoteShell(text), "://")
+func namesFile(value string) bool {
+	scheme, _, isURL := strings.Cut(unquoteShell(value), "://")
 	return isURL && (scheme == "file" || scheme == "fileb")
 }
 

@@ -19,8 +19,6 @@ func TestFailedRequestSaysWhatToWrite(t *testing.T) {
 		"Encrypt KeyId=$k Plaintext=1234":                      "write Plaintext=text:1234",
 		`Encrypt KeyId=$k Plaintext="a b"`:                     `write Plaintext=text:"a b"`,
 		"Encrypt KeyId=$k Plaintext=$k":                        "use a variable that was saved from a blob",
-		"Encrypt KeyId=$k Plaintext=fileb://f":                 "reads no files: write the contents, as Plaintext=",
-		"Encrypt KeyId=$k Plaintext='file://$k'":               "reads no files",
 		"Encrypt KeyId=$k Plaintext=https://a":                 "write Plaintext=text:https://a",
 		"Verify KeyId=$k Message=text:a Signature=wrong":       "write Signature=text:wrong",
 		`UntagResource KeyId=$k TagKeys="a"`:                   "TagKeys takes [VALUE,…]",

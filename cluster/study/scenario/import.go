@@ -16,7 +16,7 @@ import (
 // GetParametersForImport, wraps the material and calls ImportKeyMaterial.
 type importAction struct {
 	requestAction
-	key, material string
+	key string
 }
 
 // parseImport parses "import $key in REGION material NAME [Field=value...]". The key material is
@@ -29,7 +29,8 @@ func (p *parser) parseImport(words []string) (action, error) {
 	if err != nil {
 		return nil, err
 	}
-	a := &importAction{requestAction: *parsed.(*requestAction), key: words[0], material: words[4]}
+	a := &importAction{requestAction: *parsed.(*requestAction), key: words[0]}
+	a.material = words[4]
 	return a, p.checkVariable(words[0])
 }
 

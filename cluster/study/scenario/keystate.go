@@ -19,6 +19,8 @@ import (
 type keyStateSource interface {
 	// KeyStates returns the state of every multi-Region key in each reachable Region.
 	KeyStates(ctx context.Context) ([]adminapi.KeyState, error)
+	// Authorize has a Region authorize a request without running it.
+	Authorize(ctx context.Context, region string, q adminapi.Question) (adminapi.ExplainResponse, error)
 }
 
 // keyStates returns each reachable Region's internal state for the key in the named variable.
@@ -133,7 +135,14 @@ func (c caughtUpCondition) holds(ctx context.Context, r *runner) (bool, string, 
 		}
 		both = append(both, states[i])
 	}
-	if lacks := unreceived(both[0], both[1]); lacks != "" {
+	from, to := both[0], both[1]
+	lacks := unreceived(from, to)
+	// A former primary owes a replica nothing, but anti-entropy passes its newer key record on.
+	followsSender := to.Shared.Primary == from.Region && to.Own.State != family.Deleted.String()
+	if followsSender && timeline.Older(to.Shared.Version, from.Shared.Version) {
+		lacks = "key record " + from.Shared.Version
+	}
+	if lacks != "" {
 		return false, fmt.Sprintf("%s has not received %s of %s from %s", c.to, lacks, c.key, c.from), nil
 	}
 	return true, fmt.Sprintf("%s has all updates of %s from %s", c.to, c.key, c.from), nil

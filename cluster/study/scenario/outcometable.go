@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"io"
 	"maps"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -19,19 +20,40 @@ type Race struct {
 	Provenance string `json:"provenance"`
 }
 
-// printRace writes a table of the outcomes, followed by a trace of each.
-func printRace(out io.Writer, race *Race) {
+// legend explains the words of a table. A line is printed if the table matches its pattern.
+var legend = [...]struct{ pattern, line string }{
+	{`accepts`, "reports: what DescribeKey shows while the fault lasts; accepts: what the block's caller can do next"},
+	{`accepts`, "all: use (cryptographic operations), disable, delete, rotate, replicate and move (UpdatePrimaryRegion)"},
+	{`all but`, "all but: all except what follows, which is rejected unless it is in parentheses"},
+	{`enable|cancel`, "enable: EnableKey; cancel: CancelKeyDeletion"},
+	{`silent|unavailable`, "silent: the Region is down; unavailable: no response, but the request may have taken effect"},
+	{`\tmissing|, missing`, "missing: the Region does not have the key"},
+	{`rotat(ing|ions)`, "rotating: a rotation is in progress; rotations: how many have finished"},
+	{`next`, "next imported, next missing: the Region has, or lacks, the key material that is pending rotation"},
+	{`automatic`, "automatic: the period of automatic rotation, or off"},
+	{` of `, "of REGION: the primary that DescribeKey names"},
+	{`lists|omits`, "lists, omits REGION: DescribeKey names a key that is not known to be there, or leaves one out"},
+	{`accepts`, "A request in parentheses succeeds without an effect. One that needs a cut-off Region does not finish."},
+}
+
+// printRace writes a table of the outcomes and, if traces is set, the steps that lead to each.
+func printRace(out io.Writer, race *Race, traces bool) {
 	const indent = "                 "
 	rows, margin, notes := outcomeRows(race), indent, ""
 	if race.Fault != nil {
 		margin = "  " // the table needs the room
-		rows = restRows(race)
-		notes = modelcheck.SummaryLegend + "\n"
+		rows, notes = restRows(race)
 		healed := healedLines(race)
 		if len(healed) > 1 && len(race.Regions) <= 2 {
 			rows = withHealedColumn(rows, race)
 		} else { // the column would only repeat itself, or be too wide
-			notes = strings.Join(healed, "\n") + "\n\n" + notes
+			notes += strings.Join(healed, "\n") + "\n\n"
+		}
+	}
+	words := strings.Join(slices.Concat(rows...), "\t") + notes
+	for _, entry := range legend {
+		if regexp.MustCompile(entry.pattern).MatchString(words) {
+			notes += entry.line + "\n"
 		}
 	}
 
@@ -46,10 +68,12 @@ func printRace(out io.Writer, race *Race) {
 		fmt.Fprintln(out, strings.TrimRight(margin+line, " \n"))
 	}
 
+	fmt.Fprintf(out, "%s%d outcome(s) in %d states; --events adds their steps\n", margin, len(race.Outcomes), race.States)
 	for i, o := range race.Outcomes {
-		fmt.Fprintf(out, "\n%s%-2d %s\n", indent, i+1, strings.Join(o.Trace, "\n"+indent+"   "))
+		if traces {
+			fmt.Fprintf(out, "\n%s%-2d %s\n", indent, i+1, strings.Join(o.Trace, "\n"+indent+"   "))
+		}
 	}
-	fmt.Fprintf(out, "\n%s%d outcome(s) in %d states\n", indent, len(race.Outcomes), race.States)
 }
 
 // outcomeRows returns the table of a race without a fault, which starts with two rows of headings.
@@ -66,33 +90,42 @@ func outcomeRows(race *Race) [][]string {
 	return rows
 }
 
-// restRows is like outcomeRows for a race with a fault.
-func restRows(race *Race) [][]string {
+// restRows is like outcomeRows for a race with a fault. If there are more than two Regions, what one of them accepts in
+// every outcome goes into the notes, to save a column.
+func restRows(race *Race) (rows [][]string, notes string) {
 	upper, lower := callHeadings(race.Calls)
 	if len(race.Calls) == 1 {
 		upper, lower = []string{"", ""}, []string{"", "response"}
 	}
-	for _, region := range race.Regions {
+	hasAccepts := make([]bool, len(race.Regions))
+	for i, region := range race.Regions {
 		upper = append(upper, region)
 		lower = append(lower, "reports")
-		if !race.Fault.Stops(region) {
+		first := race.Outcomes[0].Views[i].Summary
+		differs := func(o *modelcheck.Outcome) bool { return o.Views[i].Summary != first }
+		switch {
+		case race.Fault.Stops(region):
+		case len(race.Regions) > 2 && !slices.ContainsFunc(race.Outcomes, differs):
+			notes += region + " always accepts: " + first + "\n"
+		default:
+			hasAccepts[i] = true
 			upper = append(upper, "")
 			lower = append(lower, "accepts")
 		}
 	}
-	rows := [][]string{upper, lower}
+	rows = [][]string{upper, lower}
 
 	for i, o := range race.Outcomes {
 		row := responseCells(i, o)
 		for j, v := range o.Views {
 			row = append(row, o.Report(j))
-			if !race.Fault.Stops(v.Region) {
+			if hasAccepts[j] {
 				row = append(row, v.Summary)
 			}
 		}
 		rows = append(rows, row)
 	}
-	return rows
+	return rows, notes
 }
 
 // withHealedColumn adds the results of the fault's end to the table of restRows, with a row for each further one.

@@ -1,6 +1,7 @@
 package scenario
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -22,7 +23,8 @@ type requestAction struct {
 	place, operation string
 	caller           string // an account ID or the ARN of an IAM role; empty for the default account
 	consistency      string
-	asked            bool // the step starts with "ask"
+	material         string // the name of the key material of an import step
+	asked            bool   // the step starts with "ask"
 
 	input     map[string]any
 	fields    []string            // the Field=value words as they were written
@@ -158,6 +160,11 @@ func (p *parser) parseResponseClause(line int, verb string, words []string) erro
 	if err := p.checkVariables(e.Value); err != nil {
 		return err
 	}
+	if len(words) == 3 && strings.HasSuffix(words[1], "=") { // otherwise != would always pass
+		if err := checkLiteral(words[0]+" "+words[1]+" ", words[2]); err != nil {
+			return err
+		}
+	}
 	c.expectsError = c.expectsError || e.Code != ""
 	c.expected = append(c.expected, e)
 	c.expectedAt = append(c.expectedAt, line)
@@ -216,6 +223,10 @@ func (c *requestAction) send(ctx context.Context, r *runner, req world.Call) err
 	}
 	if req.Operation == "CreateKey" && a.Code == "" {
 		r.addCreatedKey(a.Output)
+	}
+	var imported struct{ KeyId, KeyMaterialId string }
+	if c.material != "" && json.Unmarshal(a.Output, &imported) == nil {
+		r.materials[cmp.Or(imported.KeyMaterialId, bareKeyID(imported.KeyId))] = c.material
 	}
 	if r.loseNext {
 		r.loseNext = false

@@ -1,9 +1,6 @@
 package modelcheck
 
 import (
-	"context"
-	"fmt"
-	"maps"
 	"slices"
 	"strings"
 )
@@ -140,35 +137,43 @@ func (e edge) withLostResponse() edge {
 	return edge{call: e.call, transition: &t}
 }
 
-// findHealed sets Healed in each outcome. It ends the fault in each state of rest, and searches every schedule from
-// there. The fault may have been short, so a stopped Region's timers may or may not be due when it returns.
-func (x *search) findHealed(ctx context.Context) error {
-	budget := x.MaxStates
-	for _, rest := range x.rests {
-		healing := newSearch(Config{Regions: x.Regions, Expiry: x.Expiry, MaxStates: x.MaxStates, model: x.model})
-		healing.quiescent = x.quiescent
-		results := map[string][]Key{}
-		healing.onConverged = func(s *state, _ edge) {
-			keys := x.keys(&s.regions)
-			results[KeysText(keys)] = keys
+// findHealed sets Healed in each outcome. The search has already taken every delivery and timer from each state of
+// rest, as the fault's end allows, so findHealed follows those steps back from each converged state. The fault may have
+// been short, so a stopped Region's timers may or may not be due when it returns.
+func (x *search) findHealed() {
+	if x.Fault == nil {
+		return
+	}
+	converged := map[string][]regions{} // by result
+	for key, isQuiescent := range x.quiescent {
+		if isQuiescent {
+			result := KeysText(x.keys(&key.regions))
+			converged[result] = append(converged[result], key.regions)
 		}
-		if err := healing.explore(ctx, state{regions: rest.state.regions, checker: rest.state.checker}); err != nil {
-			return err
+	}
+	for _, queue := range converged {
+		keys := x.keys(&queue[0])
+		visited := map[regions]bool{}
+		for ; len(queue) > 0; queue = queue[1:] {
+			at := queue[0]
+			if visited[at] {
+				continue
+			}
+			visited[at] = true
+			queue = append(queue, x.sources[at]...)
+			if rest := x.rests[at]; rest != nil {
+				rest.healed = append(rest.healed, keys)
+			}
 		}
-		budget -= len(healing.edges)
-		if budget < 0 {
-			return fmt.Errorf("%w of %d", ErrStateLimit, x.MaxStates)
-		}
+	}
 
-		rest.healed = slices.Collect(maps.Values(results))
+	for _, rest := range x.rests {
 		for _, o := range rest.outcomes {
 			o.Healed = append(o.Healed, rest.healed...)
 		}
 	}
-
 	for _, o := range x.outcomes {
 		slices.SortFunc(o.Healed, func(a, b []Key) int { return strings.Compare(KeysText(a), KeysText(b)) })
 		o.Healed = slices.CompactFunc(o.Healed, slices.Equal)
 	}
-	return nil
 }

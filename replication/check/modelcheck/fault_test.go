@@ -1,7 +1,6 @@
 package modelcheck
 
 import (
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -42,18 +41,6 @@ func TestInterruptedOutcomeAgreesWithItsTrace(t *testing.T) {
 		if !strings.Contains(traces[text], want) {
 			t.Errorf("the trace of %s lacks %q:\n%s", text, want, traces[text])
 		}
-	}
-}
-
-// The searches from the states of rest share one limit.
-func TestHealingHasStateLimit(t *testing.T) {
-	x := newSearch(interruptedMove())
-	if err := x.run(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	x.MaxStates = len(x.edges) // enough for any one of them
-	if err := x.findHealed(t.Context()); !errors.Is(err, ErrStateLimit) {
-		t.Errorf("got %v, want %v", err, ErrStateLimit)
 	}
 }
 

@@ -52,7 +52,7 @@ func TestSearchesKeepTheirReach(t *testing.T) {
 		{"deletion", twoMembers, "A schedule; B schedule", Config{}},
 		{"deletion with expiry", twoMembers, "A schedule; B schedule", Config{Expiry: true}},
 		{"slow rotation", twoMembers, "A rotate-slowly", Config{}},
-		{"imported material", imported, "A import 2; B import 2; A rotate; B erase 1", Config{Ordered: true}},
+		{"imported material", imported, "A import-new 2; B import 2; A rotate; B erase 1", Config{Ordered: true}},
 		{"isolated replica", "A create; B isolate; A replicate B; A rotate", "B disable", Config{}},
 		{"restored replica", twoMembers + "; B backup; A rotate", "B restore", Config{}},
 		{"restored primary", twoMembers + "; A backup", "A rotate; A restore", Config{Ordered: true}},

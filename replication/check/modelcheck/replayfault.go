@@ -63,7 +63,7 @@ func (x *search) awaitDeliveries(p *replay) {
 		}
 		wait := fmt.Sprintf("wait until %s has caught up with %s in $key",
 			x.Regions[e.message.to], x.Regions[e.message.from])
-		p.lines = append(p.lines, wait)
+		p.lines = append(p.lines, wait+antiEntropyWait)
 	}
 	p.lines = slices.Compact(p.lines)
 }
@@ -86,16 +86,12 @@ func (x *search) restLines(o *Outcome, at regions) []string {
 		if v.Primary == "" {
 			continue
 		}
-		rotation, use := "absent", "expect error"
+		rotation := "absent"
 		if v.Rotating {
 			rotation = "exists"
 		}
-		if slices.Contains(v.Accepts, encrypt) {
-			use = "expect CiphertextBlob exists"
-		}
 		lines = append(lines, "", fmt.Sprintf("# %s accepts: %s", v.Region, v.Summary),
-			"in "+v.Region+" GetKeyRotationStatus KeyId=$key", "expect OnDemandRotationStartDate "+rotation,
-			"in "+v.Region+" Encrypt KeyId=$key Plaintext=text:hello", use)
+			"in "+v.Region+" GetKeyRotationStatus KeyId=$key", "expect OnDemandRotationStartDate "+rotation)
 		lines = append(lines, v.checks...)
 	}
 

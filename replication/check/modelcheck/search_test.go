@@ -14,10 +14,10 @@ import (
 // calls parses a list such as "A create; A replicate B; B import 1".
 func calls(text string) (all []Call) {
 	operations := map[string]string{
-		"create": Create, "create-external": createExternal, "replicate": Replicate, "update": Update,
-		"schedule": Schedule, "cancel": Cancel, "disable": Disable, "rotate": Rotate, "import": importMaterial,
-		"erase": deleteMaterial, "fence": fence, "promote": promote, "backup": backUp, "restore": restore, "isolate": isolate,
-		"rotate-slowly": rotateSlowly,
+		"create": Create, "create-external": CreateExternal, "replicate": Replicate, "update": Update,
+		"schedule": Schedule, "cancel": Cancel, "disable": Disable, "rotate": Rotate, "import": Import,
+		"erase": DeleteMaterial, "fence": fence, "promote": promote, "backup": backUp, "restore": restore, "isolate": isolate,
+		"rotate-slowly": rotateSlowly, "import-new": Import,
 	}
 	for one := range strings.SplitSeq(text, ";") {
 		words := strings.Fields(one)
@@ -25,7 +25,10 @@ func calls(text string) (all []Call) {
 		if len(words) > 2 && words[2] >= "A" {
 			c.Target = SuiteRegions()[words[2][0]-'A']
 		} else if len(words) > 2 {
-			c.material = words[2][0] - '0'
+			c.Material = words[2]
+		}
+		if words[1] == "import-new" {
+			c.ImportType = NewMaterial
 		}
 		all = append(all, c)
 	}
@@ -119,17 +122,17 @@ func TestExhaustive(t *testing.T) {
 		}},
 		{"imported", []Config{sequences(
 			"A create-external; A import 1; A replicate B; B import 1",
-			"import 1; import 2; erase 1; erase 2; rotate; update peer; promote; fence peer", 0,
+			"import 1; import-new 2; import 2; erase 1; erase 2; rotate; update peer; promote; fence peer", 0,
 		)}},
 		{"slow-rotation", []Config{
 			sequences("A create; A replicate B", "rotate-slowly; update peer; schedule; promote", 0),
 			{
-				Regions: two, Setup: calls("A create-external; A import 1; A replicate B; B import 1; A import 2; B import 2"),
+				Regions: two, Setup: calls("A create-external; A import 1; A replicate B; B import 1; A import-new 2; B import 2"),
 				Calls: calls("A rotate-slowly; B erase 2; A update B"),
 			},
 			{
-				Regions: two, Setup: calls("A create-external; A import 1; A replicate B; B import 1; A import 2; B import 2"),
-				Calls: calls("A rotate-slowly; A erase 2; A import 3; B import 3"), Ordered: true,
+				Regions: two, Setup: calls("A create-external; A import 1; A replicate B; B import 1; A import-new 2; B import 2"),
+				Calls: calls("A rotate-slowly; A erase 2; A import-new 3; B import 3"), Ordered: true,
 			},
 		}},
 

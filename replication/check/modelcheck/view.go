@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/meridian-kms/meridian/keyengine/family"
+	"github.com/meridian-kms/meridian/keyengine/keyspec"
 )
 
 // View is what a client in one Region sees of the key during a fault, and what it can still do.
@@ -21,33 +22,26 @@ type View struct {
 	Accepts []string `json:"accepts,omitempty"`
 	Ignores []string `json:"ignores,omitempty"`
 	Rejects []string `json:"rejects,omitempty"`
-	// Summary abbreviates those three lists for a table; see [SummaryLegend].
-	Summary string `json:"summary"`
+	Summary string   `json:"summary"` // abbreviates those three lists for a table
 
 	checks []string // scenario lines that verify the results, as far as that leaves the key unchanged
 }
 
-// SummaryLegend explains [View.Summary].
-const SummaryLegend = "all: use (Encrypt, Decrypt), disable, delete, rotate, replicate and move " +
-	"(UpdatePrimaryRegion)\n" +
-	"A request in parentheses succeeds without an effect. One that needs an unreachable Region does not finish."
+// uses lists the cryptographic operations of each key usage. A summary has "use" if the key accepts them all.
+var uses = map[string][]string{
+	keyspec.EncryptDecrypt: {"Encrypt", "Decrypt"},
+	keyspec.SignVerify:     {"Sign", "Verify"},
+	keyspec.MAC:            {"GenerateMac", "VerifyMac"},
+	keyspec.KeyAgreement:   {"DeriveSharedSecret"},
+	keyspec.Encapsulation:  {"Encapsulate", "Decapsulate"},
+}
 
-const (
-	encrypt = "Encrypt"
-	decrypt = "Decrypt"
-
-	// spareRegion is a target for ReplicateKey that never has the key.
-	spareRegion = "eu-spare-1"
-)
-
-// probes lists the operations that a View reports.
+// probes lists the other operations that a View reports.
 var probes = []struct {
 	operation string
-	word      string // in View.Summary; empty if the result always equals the previous one
+	word      string // in View.Summary
 	usual     bool   // an enabled primary accepts it
 }{
-	{encrypt, "use", true},
-	{decrypt, "", true},
 	{Enable, "enable", false},
 	{Disable, "disable", true},
 	{Schedule, "delete", true},
@@ -61,7 +55,7 @@ var probes = []struct {
 func (x *search) views(at *regions, keys []Key) []View {
 	var views []View
 	for i, r := range at[:len(x.Regions)] {
-		v := View{Region: r.name()}
+		v := View{Region: r.name(), Summary: "nothing"}
 		if !x.outage.down[i] && r.key.Live() {
 			v.Primary = r.key.ReportedPrimary()
 			for _, m := range r.key.Shared.Members {
@@ -71,9 +65,10 @@ func (x *search) views(at *regions, keys []Key) []View {
 			}
 			v.Rotating = r.key.Shared.RotatingOnDemand()
 			v.Details = x.details(&v, keys)
+			x.probeUses(&v, at, r)
 			x.probe(&v, at, r)
+			v.Summary = v.summarize(uses[r.key.Shared.Usage])
 		}
-		v.Summary = v.summarize()
 		views = append(views, v)
 	}
 	return views
@@ -111,23 +106,34 @@ func (x *search) details(v *View, keys []Key) (details []string) {
 	return details
 }
 
-// probe tries each operation in Region r, and adds the results to v.
+// probeUses adds to v whether Region r accepts each cryptographic operation.
+func (x *search) probeUses(v *View, at *regions, r *region) {
+	for _, operation := range uses[r.key.Shared.Usage] {
+		c := Call{Region: r.name(), Operation: operation}
+		if r.key.Allows(operation) == nil && x.authorize(at, c) == nil {
+			v.Accepts = append(v.Accepts, operation)
+		} else {
+			v.Rejects = append(v.Rejects, operation)
+		}
+	}
+	if r.key.Shared.Spec == keyspec.SymmetricDefault {
+		expectation := "expect error"
+		if r.key.Allows("Encrypt") == nil {
+			expectation = "expect CiphertextBlob exists"
+		}
+		v.checks = append(v.checks, "in "+v.Region+" Encrypt KeyId=$key Plaintext=text:hello", expectation)
+	}
+}
+
+// probe is like probeUses for the operations that change the key.
 func (x *search) probe(v *View, at *regions, r *region) {
 	for _, p := range probes {
 		c := Call{Region: r.name(), Operation: p.operation}
 		var t *transition
 		switch p.operation {
-		case encrypt, decrypt: // they are not commands
-			if r.key.Allows(p.operation) == nil {
-				v.Accepts = append(v.Accepts, p.operation)
-			} else {
-				v.Rejects = append(v.Rejects, p.operation)
-			}
-			continue
 		case Replicate:
-			c.Target = spareRegion
-			t = r.decideIn(append(slices.Clip(x.Regions), spareRegion), r.command(c), 0)
-			c.Target = x.Regions[(r.index+1)%len(x.Regions)] // a rejection does not depend on the target
+			c.Target = r.name() + "0" // a Region of the same partition that never has the key
+			t = r.call(c)
 		case Update:
 			c, t = x.bestMove(at, r)
 		default:
@@ -135,7 +141,7 @@ func (x *search) probe(v *View, at *regions, r *region) {
 		}
 
 		switch {
-		case t == nil:
+		case t == nil || x.authorize(at, c) != nil:
 			v.Rejects = append(v.Rejects, p.operation)
 		case t.to != nil:
 			v.Accepts = append(v.Accepts, p.operation)
@@ -144,6 +150,9 @@ func (x *search) probe(v *View, at *regions, r *region) {
 			v.checks = append(v.checks, requestLine(c))
 		default:
 			v.Rejects = append(v.Rejects, p.operation)
+			if c.Operation == Replicate { // the rejection does not depend on the target, which must exist
+				c.Target = x.Regions[(r.index+1)%len(x.Regions)]
+			}
 			v.checks = append(v.checks, requestLine(c), "expect error "+t.response.Code)
 		}
 	}
@@ -157,6 +166,9 @@ func (x *search) bestMove(at *regions, r *region) (best Call, result *transition
 			continue
 		}
 		c := Call{Region: r.name(), Operation: Update, Target: target}
+		if x.authorize(at, c) != nil {
+			continue
+		}
 		t := x.atomicCall(at, &c, x.outage).transition
 		if t.to != nil {
 			return c, t
@@ -169,11 +181,15 @@ func (x *search) bestMove(at *regions, r *region) (best Call, result *transition
 }
 
 // summarize returns [View.Summary], which names the exceptions to "all" if that is shorter.
-func (v *View) summarize() string {
+func (v *View) summarize(uses []string) string {
 	var listed, exceptions []string
+	if slices.ContainsFunc(uses, func(operation string) bool { return slices.Contains(v.Rejects, operation) }) {
+		exceptions = append(exceptions, "use")
+	} else {
+		listed = append(listed, "use")
+	}
 	for _, p := range probes {
 		switch {
-		case p.word == "":
 		case slices.Contains(v.Accepts, p.operation):
 			listed = append(listed, p.word)
 		case !p.usual:
@@ -188,10 +204,10 @@ func (v *View) summarize() string {
 	case 0:
 		return "all"
 	case 1, 2:
-		return "all but " + strings.Join(exceptions, " ")
+		return "all but " + strings.Join(exceptions, ", ")
 	}
 	if len(listed) == 0 {
 		return "nothing"
 	}
-	return strings.Join(listed, " ")
+	return strings.Join(listed, ", ")
 }

@@ -23,17 +23,17 @@ type Race struct {
 // legend explains the words of a table. A line is printed if the table matches its pattern.
 var legend = [...]struct{ pattern, line string }{
 	{`accepts`, "reports: what DescribeKey shows while the fault lasts; accepts: what the block's caller can do next"},
-	{`accepts`, "all: use (cryptographic operations), disable, delete, rotate, replicate and move (UpdatePrimaryRegion)"},
+	{`accepts`, "all: use (as in Encrypt or Sign), disable, delete, rotate, replicate and move (UpdatePrimaryRegion)"},
 	{`all but`, "all but: all except what follows, which is rejected unless it is in parentheses"},
 	{`enable|cancel`, "enable: EnableKey; cancel: CancelKeyDeletion"},
-	{`silent|unavailable`, "silent: the Region is down; unavailable: no response, but the request may have taken effect"},
+	{`silent|unavailable`, "silent: the Region is down; unavailable: no response, but it may have taken effect"},
 	{`\tmissing|, missing`, "missing: the Region does not have the key"},
 	{`rotat(ing|ions)`, "rotating: a rotation is in progress; rotations: how many have finished"},
 	{`next`, "next imported, next missing: the Region has, or lacks, the key material that is pending rotation"},
 	{`automatic`, "automatic: the period of automatic rotation, or off"},
 	{` of `, "of REGION: the primary that DescribeKey names"},
 	{`lists|omits`, "lists, omits REGION: DescribeKey names a key that is not known to be there, or leaves one out"},
-	{`accepts`, "A request in parentheses succeeds without an effect. One that needs a cut-off Region does not finish."},
+	{`accepts`, "A request in parentheses succeeds without effect. One that needs a cut-off Region does not finish."},
 }
 
 // printRace writes a table of the outcomes and, if traces is set, the steps that lead to each.
@@ -68,7 +68,7 @@ func printRace(out io.Writer, race *Race, traces bool) {
 		fmt.Fprintln(out, strings.TrimRight(margin+line, " \n"))
 	}
 
-	fmt.Fprintf(out, "%s%d outcome(s) in %d states; --events adds their steps\n", margin, len(race.Outcomes), race.States)
+	fmt.Fprintf(out, "%s%d outcome(s) in %d states; --events adds the steps\n", margin, len(race.Outcomes), race.States)
 	for i, o := range race.Outcomes {
 		if traces {
 			fmt.Fprintf(out, "\n%s%-2d %s\n", indent, i+1, strings.Join(o.Trace, "\n"+indent+"   "))

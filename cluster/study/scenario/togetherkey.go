@@ -130,7 +130,8 @@ func (t *togetherAction) config(r *runner, k *startingKey) (modelcheck.Config, e
 	}
 	c.Setup = k.setup(c.Regions)
 
-	isUnnamed := func(m adminapi.Material) bool { return k.Origin == family.OriginExternal && k.materialName(m.ID) == "" }
+	isImported := k.Origin == family.OriginExternal
+	isUnnamed := func(m adminapi.Material) bool { return isImported && k.materialName(m.ID) == "" }
 	for i, call := range c.Calls {
 		if call.Material == "" {
 			continue

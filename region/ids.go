@@ -31,6 +31,9 @@ func (st *state) newKeyID(account string, multiRegion *bool) (string, error) {
 	if err != nil {
 		return "", fmt.Errorf("generate key ID: %w", err)
 	}
+	if st.DrawID == nil { // users' snapshots contain the fixed IDs
+		id = arn.WithChecksum(id)
+	}
 	return arn.NewKeyID(id, multiRegion != nil && *multiRegion), nil
 }
 

@@ -144,6 +144,26 @@ func TestNewKeyID(t *testing.T) {
 	}
 }
 
+func TestKeyIDChecksum(t *testing.T) {
+	u := [16]byte{0x12, 0x34, 0xab, 0xcd, 0x12, 0xab, 0x34, 0xcd, 0x56, 0xef, 0x12, 0x34}
+	for want, isMulti := range map[string]bool{ // Terraform states hold IDs of earlier releases
+		"1234abcd-12ab-34cd-56ef-1234805e8716": false,
+		"mrk-1234abcd12ab34cd56ef1234805e8716": true,
+	} {
+		if got := arn.NewKeyID(arn.WithChecksum(u), isMulti); got != want {
+			t.Errorf("got the ID %s, want %s", got, want)
+		}
+		if !arn.HasChecksum(want) {
+			t.Errorf("HasChecksum(%q) = false", want)
+		}
+	}
+	for _, id := range []string{single, multi, "", "mrk-12", "alias/orders"} {
+		if arn.HasChecksum(id) {
+			t.Errorf("HasChecksum(%q) = true", id)
+		}
+	}
+}
+
 func FuzzParse(f *testing.F) {
 	for _, s := range []string{single, multi, "alias/a", "arn:aws:kms:us-east-1:111122223333:key/" + single, "arn:aws:kms:us-east-1:1:alias/"} {
 		f.Add(s)

@@ -1,6 +1,7 @@
 package arn
 
 import (
+	"crypto/sha256"
 	"encoding/hex"
 	"strings"
 )
@@ -27,6 +28,21 @@ func NewKeyID(u [16]byte, multi bool) string {
 		id = hex.AppendEncode(append(id, '-'), part)
 	}
 	return string(id)
+}
+
+// WithChecksum replaces the last four bytes of a key ID with a checksum of the others. By it, any server can tell an ID
+// that Meridian generated from one of AWS, so the algorithm must never change.
+func WithChecksum(u [16]byte) [16]byte {
+	const randomBytes = 12
+	sum := sha256.Sum256(append([]byte("meridian/key-id/1/"), u[:randomBytes]...))
+	copy(u[randomBytes:], sum[:])
+	return u
+}
+
+// HasChecksum reports whether id is a key ID with the checksum of [WithChecksum].
+func HasChecksum(id string) bool {
+	u, err := hex.DecodeString(strings.ReplaceAll(strings.TrimPrefix(id, multiPrefix), "-", ""))
+	return err == nil && len(u) == 16 && WithChecksum([16]byte(u)) == [16]byte(u)
 }
 
 // IsMultiRegion reports whether a key ID has the multi-Region prefix "mrk-".

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/meridian-kms/meridian/cluster/internal/tfguard"
+	"github.com/meridian-kms/meridian/keyengine/arn"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
@@ -27,6 +28,7 @@ func TestTerraformMissesOnlyKeysOfThisServer(t *testing.T) {
 			t.Errorf("%s: got %s, want %s", name, got, code)
 		}
 	}
+	generatedKey := arn.NewKeyID(arn.WithChecksum([16]byte{}), false)
 	guard, err := tfguard.Start(f.cluster.Dir)
 	must(t, err)
 	want("another client", east, foreignKey, kmsapi.NotFoundException)
@@ -47,6 +49,7 @@ func TestTerraformMissesOnlyKeysOfThisServer(t *testing.T) {
 	want("replica in flight", west, created, kmsapi.NotFoundException)
 
 	want("foreign key", east, foreignKey, tfguard.ErrorCode)
+	want("key of the user's own Meridian", east, generatedKey, tfguard.ErrorCode)
 	want("foreign replica", west, foreignReplica, tfguard.ErrorCode)
 	want("ARN of another Region", east, "arn:aws:kms:"+west+":111122223333:key/"+foreignKey, tfguard.ErrorCode)
 	want("seeded key without this replica", west, globalKey, tfguard.ErrorCode)
@@ -56,7 +59,7 @@ func TestTerraformMissesOnlyKeysOfThisServer(t *testing.T) {
 	if err := guard.Stop(); err == nil || !strings.Contains(err.Error(), foreignKey) {
 		t.Errorf("Stop returned %v, want an error that names the first foreign key", err)
 	}
-	want("after Stop", west, foreignKey, kmsapi.NotFoundException)
+	want("after Stop", west, generatedKey, kmsapi.NotFoundException)
 }
 
 func TestForeignStateEndsSearch(t *testing.T) {

@@ -1,9 +1,12 @@
-// Package tfguard keeps Terraform from forgetting the user's keys under `meridian explore` and `meridian chaos`.
+// Package tfguard keeps Terraform from forgetting the keys of a real state, which a Meridian server lacks.
 //
-// Those commands point the user's program at a server that lacks the keys of a real state. Terraform takes
-// NotFoundException to mean that a key was deleted, and removes it from the state. Any other error ends its refresh
-// before it writes the state, wherever that is stored. So while a cluster has a [Guard], Terraform gets
-// NotFoundException only for a key that the Region has or had, or whose replica is on its way there.
+// Terraform takes NotFoundException to mean that a key was deleted, and removes it from the state. Any other error ends
+// its refresh before it writes the state, wherever that is stored. So Terraform gets NotFoundException only for a key
+// that the cluster has or had, or whose ID has Meridian's checksum, like that of an earlier in-memory server. IDs under
+// --fixed-ids have no checksum, so such a cluster cannot tell, and rejects nothing.
+//
+// Under `meridian explore` and `meridian chaos`, any earlier state is the user's, even one with Meridian's keys. While
+// a cluster has their [Guard], the key must therefore be one that the Region has or had, or whose replica is on its way.
 //
 // The gateway may be another process, and may restart. A Guard is therefore a lock on a file in the cluster's
 // directory, which also ends if its process is killed. The gateway lists the rejected keys in that file.
@@ -43,7 +46,7 @@ const (
 // ErrUsersState means that the program uses a state that it has not created.
 var ErrUsersState = errors.New("the command uses a Terraform state that was there before")
 
-// A Guard makes a cluster's gateway reject Terraform's requests for keys that the cluster has never had.
+// A Guard makes a cluster's gateway reject Terraform's requests for all keys that the cluster has never had.
 type Guard struct{ file *os.File }
 
 func lockPath(dir layout.Dir) string { return filepath.Join(string(dir), "terraform.lock") }
@@ -79,13 +82,26 @@ func (g *Guard) Stop() error {
 		return nil
 	}
 	return fmt.Errorf("%w: Terraform asked for %s, which this server has never had. It got an error, or it would "+
-		"have forgotten the key. Let the command use the workspace in TF_WORKSPACE, without -state; remove a state "+
-		"that only earlier runs have written with --setup; add the key of a data source to --seed-file",
+		"have forgotten the key. Let the command use the new workspace in TF_WORKSPACE, without -state, "+
+		"or add the key of a data source to --seed-file",
 		ErrUsersState, rejected.Text())
 }
 
 // probing serializes isGuarded, because each call would take another for a Guard.
 var probing sync.Mutex
+
+// openGuard opens the file of the cluster's Guard for appending. It returns nil if the cluster has no Guard.
+func openGuard(dir layout.Dir) *os.File {
+	f, err := os.OpenFile(lockPath(dir), os.O_WRONLY|os.O_APPEND, 0)
+	if err != nil { // no Guard has created it
+		return nil
+	}
+	if !isGuarded(f) {
+		f.Close()
+		return nil
+	}
+	return f
+}
 
 func isGuarded(f *os.File) bool {
 	probing.Lock()
@@ -110,33 +126,40 @@ func Replacement(ctx context.Context, c client.Client, req *rules.Request, agent
 	}
 	key.Account = cmp.Or(key.Account, req.Account)
 
-	f, err := os.OpenFile(lockPath(c.Dir), os.O_WRONLY|os.O_APPEND, 0)
-	if err != nil { // no Guard has created it
-		return nil
+	guard := openGuard(c.Dir)
+	if guard != nil {
+		defer guard.Close()
 	}
-	defer f.Close()
-	if !isGuarded(f) {
-		return nil
-	}
-
-	had, err := hasHad(ctx, c, req.Region, key)
+	foreign, err := isForeign(ctx, c, req.Region, key, guard != nil)
 	if err != nil { // the provider retries this
 		return kmsapi.Errorf(kmsapi.KMSInternalException, "Cannot tell whether key %s has existed: %v.", key.ID, err)
 	}
-	if had {
+	if !foreign {
 		return nil
 	}
-	fmt.Fprintf(f, "key %s in %s\n", key.ID, req.Region) // the state is safe even if this fails
-	return kmsapi.Errorf(ErrorCode, "This server has never had key %s in %s. Under `meridian explore` and "+
-		"`meridian chaos`, Terraform gets this error so that it keeps the key in its state.", key.ID, req.Region)
+
+	workspace := "run `terraform workspace new NAME`"
+	if guard != nil {
+		fmt.Fprintf(guard, "key %s in %s\n", key.ID, req.Region) // the state is safe even if this fails
+		workspace = "let the command use the one in TF_WORKSPACE"
+	}
+	return kmsapi.Errorf(ErrorCode, "This Meridian server has never had key %s in %s. It may be a real key, so "+
+		"Terraform gets this error and keeps it in its state. Use another workspace for Meridian: %s. "+
+		"For a data source, add the key to --seed-file.", key.ID, req.Region, workspace)
 }
 
-// hasHad reports whether region has a key or its tombstone, or another Region lists a replica there.
-func hasHad(ctx context.Context, c client.Client, region string, key client.KeyName) (_ bool, err error) {
-	c.File, err = layout.ReadCluster(c.Dir) // Regions may have started on demand
+// isForeign reports whether Terraform must not forget a key that region has not found.
+func isForeign(ctx context.Context, c client.Client, region string, key client.KeyName, guarded bool) (bool, error) {
+	file, err := layout.ReadCluster(c.Dir) // Regions may have started on demand
 	if err != nil {
 		return false, err
 	}
+	c.File = file
+	mayBeGenerated := arn.HasChecksum(key.ID) || c.File.Fixed.IDs != ""
+	if mayBeGenerated && !guarded {
+		return false, nil
+	}
+
 	regions := []string{region}
 	if arn.IsMultiRegion(key.ID) {
 		regions = c.File.Names()
@@ -150,12 +173,16 @@ func hasHad(ctx context.Context, c client.Client, region string, key client.KeyN
 
 	inRegion := func(m adminapi.ListedMember) bool { return m.Region == region }
 	for _, s := range states {
-		if s.Known && (s.Region == region || slices.ContainsFunc(s.Shared.Members, inRegion)) {
-			return true, nil
+		if !s.Known {
+			continue
+		}
+		hasMember := s.Region == region || slices.ContainsFunc(s.Shared.Members, inRegion)
+		if hasMember || !guarded { // a restart keeps a seeded primary, but not a replica that Terraform has added
+			return false, nil
 		}
 	}
 	if len(silent) > 0 {
 		return false, fmt.Errorf("no response from %s", strings.Join(silent, ", "))
 	}
-	return false, nil
+	return true, nil
 }

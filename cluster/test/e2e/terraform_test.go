@@ -73,22 +73,63 @@ func TestTerraformGuide(t *testing.T) {
 	}
 }
 
+const (
+	foreignKeyID = "1234abcd-12ab-34cd-56ef-1234567890ab"
+	foreignState = `{"version": 4, "serial": 1, "lineage": "l", "resources": [{
+		"mode": "managed", "type": "aws_kms_key", "name": "orders",
+		"provider": "provider[\"registry.terraform.io/hashicorp/aws\"]",
+		"instances": [{"attributes": {"id": "` + foreignKeyID + `"}}]}]}`
+)
+
+// TestTerraformForgetsOnlyMeridiansKeys applies a module whose local state has a key of AWS, and follows the refusal's
+// advice. The new workspace then outlives its in-memory keys.
+func TestTerraformForgetsOnlyMeridiansKeys(t *testing.T) {
+	skipIfShort(t)
+	plugins := terraformPlugins(t)
+	t.Parallel()
+	s := serve(t)
+	tf := newTerraformModule(t, &s.cluster, plugins, []byte(`resource "aws_kms_key" "orders" {}`))
+	tf.env = append(tf.env, "AWS_ENDPOINT_URL=http://"+s.gatewayAddr(), "AWS_REGION="+east,
+		"AWS_ACCESS_KEY_ID=test", "AWS_SECRET_ACCESS_KEY=test")
+	stateFile := filepath.Join(tf.dir, "terraform.tfstate")
+	ok(t, os.WriteFile(stateFile, []byte(foreignState), 0o600))
+	tf.do(t, "init")
+
+	for _, command := range []string{"apply", "destroy"} {
+		out, err := tf.run(t, command, "-auto-approve")
+		if err == nil || !strings.Contains(string(out), "terraform workspace new") {
+			t.Errorf("terraform %s returned %v, want the advice of another workspace:\n%s", command, err, out)
+		}
+		state, err := os.ReadFile(stateFile)
+		ok(t, err)
+		if !strings.Contains(string(state), foreignKeyID) {
+			t.Fatalf("terraform %s has forgotten the key:\n%s", command, state)
+		}
+	}
+
+	tf.do(t, "workspace", "new", "meridian")
+	tf.do(t, "apply", "-auto-approve")
+	restarted := serve(t)
+	tf.env = append(tf.env, "AWS_ENDPOINT_URL=http://"+restarted.gatewayAddr())
+	tf.do(t, "apply", "-auto-approve")
+	keys, err := restarted.client(east).ListKeys(t.Context(), &kms.ListKeysInput{})
+	ok(t, err)
+	if len(keys.Keys) != 1 {
+		t.Errorf("the restarted server has %d keys, want 1", len(keys.Keys))
+	}
+}
+
 // TestTerraformKeepsRemoteState runs explore and chaos on a module whose state has a key of another server, in a
 // backend without workspaces.
 func TestTerraformKeepsRemoteState(t *testing.T) {
 	skipIfShort(t)
 	plugins := terraformPlugins(t)
 	t.Parallel()
-	const key = "1234abcd-12ab-34cd-56ef-1234567890ab"
-	const state = `{"version": 4, "serial": 1, "lineage": "l", "resources": [{
-		"mode": "managed", "type": "aws_kms_key", "name": "orders",
-		"provider": "provider[\"registry.terraform.io/hashicorp/aws\"]",
-		"instances": [{"attributes": {"id": "` + key + `"}}]}]}`
 	backend := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.Method != http.MethodGet {
 			t.Errorf("Terraform has changed the state with a %s request", r.Method)
 		}
-		io.WriteString(w, state)
+		io.WriteString(w, foreignState)
 	}))
 	defer backend.Close()
 	c := start(t, []string{east}, 1)
@@ -107,8 +148,8 @@ func TestTerraformKeepsRemoteState(t *testing.T) {
 	}
 
 	wantRefusal(3, "workspaces not supported", "explore", "--", "make", "apply")
-	wantRefusal(2, key, "explore", "--only", "short-page", "--", "make", "apply", "TF_WORKSPACE=default")
-	wantRefusal(2, key, "chaos", "--for", "5s", "--running", "--data", c.data, "--", "make", "apply")
+	wantRefusal(2, foreignKeyID, "explore", "--only", "short-page", "--", "make", "apply", "TF_WORKSPACE=default")
+	wantRefusal(2, foreignKeyID, "chaos", "--for", "5s", "--running", "--data", c.data, "--", "make", "apply")
 }
 
 // TestTerraformWorkspaces runs whole searches beside the user's states. The module needs no provider, whose start

@@ -92,8 +92,7 @@ func (c *Cluster) BackupWith(ctx context.Context, o BackupOptions) (made []Backu
 	if o.Keyring == "" && !o.unattended {
 		if unsaved := c.regionsWithoutRing(c.reloaded().File, regions); len(unsaved) > 0 {
 			return nil, fmt.Errorf("%w: nothing was written, because a restore needs the key ring of %s, which was "+
-				"never saved: add --keyring DIRECTORY, or first export it with `meridian keyring %s`",
-				ErrUsage, strings.Join(unsaved, ", "), unsaved[0])
+				"never saved: add --keyring DIRECTORY", ErrUsage, strings.Join(unsaved, ", "))
 		}
 	}
 	var errs []error

@@ -92,8 +92,7 @@ func (c *Cluster) checkSchedule(stored *layout.Backups, planned *layout.Cluster)
 		return nil
 	}
 	return fmt.Errorf("%w: a restore needs the key ring of %s, which this backup schedule would not save: add "+
-		"--backup-keyring DIRECTORY. Or start without the schedule, and first export each with `meridian keyring %s`",
-		ErrUsage, strings.Join(unsaved, ", "), unsaved[0])
+		"--backup-keyring DIRECTORY", ErrUsage, strings.Join(unsaved, ", "))
 }
 
 // setPlace validates a directory or S3 URL and stores it in *to, unless it is empty.

@@ -255,7 +255,7 @@ func (m *Manager) verify(ctx context.Context, b *Info, c *cover) error {
 		}
 	default:
 		m.Logf("warning: %s cannot be restored without the key ring of %s, which was not saved. Back up with "+
-			"--keyring DIRECTORY, or export it with `meridian keyring %[2]s`", b.File, m.Name)
+			"--keyring DIRECTORY", b.File, m.Name)
 		if err := m.updateRecord(c.owner, func(r *record) { r.Needed = new(c.owner.ringVersion()) }); err != nil {
 			m.Logf("warning: `meridian status` may not report that: %v", err)
 		}

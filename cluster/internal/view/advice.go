@@ -162,8 +162,8 @@ func (s *Status) clusterAdvice() (list []Advice) {
 	}
 	if s.ScheduleLacksKeyRing {
 		problem := fmt.Sprintf("the scheduled backups of %s cannot be restored, because no key ring is saved. Give "+
-			"the schedule a directory with `%s up --backup-keyring DIRECTORY`, or export each one with "+
-			"`%[2]s keyring %s`", strings.Join(s.UnsavedKeyRings, ", "), s.program(), s.UnsavedKeyRings[0])
+			"the schedule a directory with `%s up --backup-keyring DIRECTORY`",
+			strings.Join(s.UnsavedKeyRings, ", "), s.program())
 		list = append(list, Advice{About: "backups", Says: problem})
 	} else if s.BackupsLate {
 		const logHint = "supervisor.log in the cluster directory"

@@ -99,6 +99,7 @@ func (s serviceCalls) newExchange(client *http.Request, r stack.KMSRequest) *exc
 	}
 	noClient := headerOnly{} // a ResponseWriter that sends nothing, because the service gets the response
 	x := newExchange(noClient, request.WithContext(client.Context()), s.g.newRequestID(), r.Body)
+	x.AnyKeyWorks = s.g.file.DropIn
 	x.via = inject.Via{Service: r.Service, AsService: asServicePrincipal}
 	return x
 }

@@ -62,7 +62,7 @@ func (g *Gateway) logUnlisted(x *exchange, resp response, apiErr *kmsapi.Error) 
 	call := rules.Call{ // Sprintf also copies what points into the request
 		Time:      x.start.UTC(),
 		Region:    fmt.Sprintf("%.64s", region),
-		AccessKey: fmt.Sprintf("%.128s", x.AccessKey),
+		AccessKey: fmt.Sprintf("%.128s", x.LoggedAccessKey()),
 		Operation: operation,
 		Status:    resp.Status,
 		Error:     apiErr.Code,

@@ -5,6 +5,10 @@ import (
 	"strings"
 )
 
+// HiddenAccessKey replaces the access key ID of a login. Both AWS and Meridian reject it: a development key would run a
+// test of a user whose identity file is not readable here as the root user.
+const HiddenAccessKey = "hidden-by-meridian"
+
 // Hidden reports whether a test must not inherit the variable.
 func Hidden(variable string) bool {
 	return slices.ContainsFunc(settings, func(s setting) bool {

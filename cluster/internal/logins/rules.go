@@ -5,11 +5,11 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/meridian-kms/meridian/cluster/internal/awsenv"
 )
 
-// rejectedKey replaces the access key ID of a login. Both AWS and Meridian reject it: a development key would run a
-// test of a user whose identity file is not readable here as the root user.
-const rejectedKey = "hidden-by-meridian"
+const rejectedKey = awsenv.HiddenAccessKey
 
 // The AWS CLI caches the session of a role under a hash of its parameters, and then needs no login. Each role
 // therefore gets a duration or a session name that the user's sessions do not have.

@@ -40,7 +40,7 @@ func (c *Call) FailAgain(callerARN string) (Rule, bool) {
 	if strings.HasPrefix(r.Key, "alias/") { // other accounts have aliases of the same name
 		r.Key = strings.Join([]string{"arn", arn.PartitionOf(c.Region), "kms", c.Region, c.Account, key}, ":")
 	}
-	if r.Caller == "" || r.Validate() != nil {
+	if r.Caller == "" || strings.HasPrefix(r.Caller, mask) || r.Validate() != nil {
 		return Rule{}, false
 	}
 

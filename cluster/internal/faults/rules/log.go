@@ -30,7 +30,7 @@ type Call struct {
 	Time         time.Time `json:"time"` // of arrival
 	Region       string    `json:"region"`
 	Account      string    `json:"account"`             // empty if the caller is unknown
-	AccessKey    string    `json:"accessKey,omitempty"` // the access key ID that the request names
+	AccessKey    string    `json:"accessKey,omitempty"` // as sent, but masked if it may be a secret
 	Operation    string    `json:"operation"`
 	KeyID        string    `json:"keyId"`                // as sent, or else as in the response; may be empty
 	ImpliedKey   string    `json:"impliedKey,omitempty"` // without keyId: of a failed request's ciphertext, or new
@@ -175,7 +175,7 @@ func (s *slot) setText(req *Request, key []byte, errorCode, sdk string) {
 	s.ends[2] = len(s.text)
 	s.text = appendBounded(s.text, req.invocation())
 	s.ends[3] = len(s.text)
-	s.text = appendBounded(s.text, req.AccessKey)
+	s.text = appendBounded(s.text, req.LoggedAccessKey())
 	s.ends[4] = len(s.text)
 	s.text = appendBounded(s.text, sdk)
 }

@@ -20,6 +20,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/operate"
 	"github.com/meridian-kms/meridian/cluster/operate/clusterflags"
 	"github.com/meridian-kms/meridian/cluster/operate/controlapi"
+	"github.com/meridian-kms/meridian/cluster/operate/datadir"
 	"github.com/meridian-kms/meridian/cluster/operate/dropin"
 	"github.com/meridian-kms/meridian/cluster/operate/inprocess"
 	"github.com/meridian-kms/meridian/internal/shellquote"
@@ -153,13 +154,23 @@ func (a *app) startDropIn(ctx context.Context, o *serveFlags) (*dropin.Stages, e
 	if o.Dir != "" {
 		stored, _ = layout.ReadCluster(layout.Dir(o.Dir)) // the start reports a damaged file
 	}
+	if o.Dir != "" && stored == nil {
+		next := o.Prepared
+		o.Prepared = func(ctx context.Context, c *operate.Cluster) error {
+			if err := datadir.MarkUnfinished(c.Dir); err != nil || next == nil {
+				return err
+			}
+			return next(ctx, c)
+		}
+	}
 	if o.fullDropIn {
 		ignore, err := a.boolVar(ignoreScriptErrorsVar)
 		if err != nil {
 			return nil, err
 		}
-		o.strictScripts = !ignore
-		stages.StopOnError = o.strictScripts && stored == nil // see serveDropIn
+		// Scripts run at every start, so after the first they may fail at what they have created, such as an alias.
+		isFirstStart := stored == nil || datadir.IsUnfinished(layout.Dir(o.Dir))
+		stages.StopOnError = isFirstStart && !ignore
 		stages.DelayHealth = true
 	}
 	if o.Gateway.OtherServices != nil {
@@ -177,7 +188,7 @@ func (a *app) startDropIn(ctx context.Context, o *serveFlags) (*dropin.Stages, e
 	env := a.initScriptEnv(o, endpoint, o.Gateway.UnsignedRegion)
 	stages.Run(ctx, dropin.Boot, env)
 	stages.Run(ctx, dropin.Start, env)
-	return stages, scriptError(stages)
+	return stages, scriptError(stages, o.Dir)
 }
 
 // plannedEndpoint returns the URL of a server with these flags. stored is its existing cluster, or nil. The port is 0
@@ -198,17 +209,17 @@ func plannedEndpoint(o clusterflags.Flags, stored *layout.Cluster) (string, erro
 	return "http://" + net.JoinHostPort(host, strconv.Itoa(port)), nil
 }
 
-// hasKeys reports whether any Region has a key.
-func hasKeys(ctx context.Context, c *inprocess.Cluster) (bool, error) {
-	keys, err := controlapi.Inspect(c.Client()).Keys(ctx, controlapi.KeyQuery{Limit: 1})
-	return len(keys.States) > 0, err
-}
-
-func scriptError(stages *dropin.Stages) error {
-	if err := stages.Err(); err != nil {
-		return fmt.Errorf("%w\nTo keep running despite a failed script, set %s=1", err, ignoreScriptErrorsVar)
+// scriptError returns the failure that has stopped the scripts, if any. dir is empty for an in-memory server.
+func scriptError(stages *dropin.Stages, dir string) error {
+	err := stages.Err()
+	if err == nil {
+		return nil
 	}
-	return nil
+	if dir != "" && datadir.IsUnfinished(layout.Dir(dir)) {
+		return fmt.Errorf("%w\nThe data in %s is half initialized. Delete that directory to begin again, "+
+			"or start once with %s=1 to keep it", err, dir, ignoreScriptErrorsVar)
+	}
+	return fmt.Errorf("%w\nTo keep running despite a failed script, set %s=1", err, ignoreScriptErrorsVar)
 }
 
 // serveDropIn prints the endpoint of a started --drop-in server and blocks until shutdown. Like
@@ -230,21 +241,15 @@ func (a *app) serveDropIn(ctx context.Context, c *inprocess.Cluster, o *serveFla
 	if err := a.printDropInEndpoint(c, endpoint, region); err != nil {
 		return err
 	}
-	// Scripts run at every start, and so may fail at what they have created before, such as an alias. A start that
-	// has stored no key, as after a failed script, counts as the first again.
-	if o.strictScripts && !stages.StopOnError {
-		found, err := hasKeys(ctx, c)
-		if err != nil {
-			return err
-		}
-		stages.StopOnError = !found
-	}
 	env := a.initScriptEnv(o, endpoint, region)
 	stages.Run(ctx, dropin.Ready, env)
-	if err := scriptError(stages); err != nil {
+	if err := scriptError(stages, o.Dir); err != nil {
 		return err
 	}
 	if ctx.Err() == nil {
+		if err := datadir.MarkFinished(c.Dir); err != nil {
+			return err
+		}
 		if dropin.MayReplaceLocalKMS(a.env) { // test fixtures wait for this line, and read the port from it
 			host := cmp.Or(config.Listen, config.Host)
 			a.note("Local KMS started on %s", net.JoinHostPort(host, strconv.Itoa(config.Port)))

@@ -56,30 +56,57 @@ func serveWithScripts(t *testing.T, dir string, scripts map[string]string) error
 	return root.ExecuteContext(ctx)
 }
 
-func TestFailedInitScriptIsFatalOnlyWithoutStoredKeys(t *testing.T) {
+func TestFailedInitScriptIsFatalUntilAStartIsReady(t *testing.T) {
 	sizetest.Slow(t)
 	sizetest.Needs(t, "curl")
 	const createKey = `curl -fsS --noproxy '*' -H 'X-Amz-Target: TrentService.CreateKey' \
 		-H 'Content-Type: application/x-amz-json-1.1' -d {} "$AWS_ENDPOINT_URL"`
+	const halfInitialized = "half initialized. Delete that directory to begin again, " +
+		"or start once with MERIDIAN_IGNORE_SCRIPT_ERRORS=1"
 	dir := t.TempDir()
 	for i, start := range []struct {
 		scripts map[string]string
-		fails   bool
+		want    string // in the error
 	}{
-		{map[string]string{"boot.d": "exit 3"}, true},
-		{map[string]string{"ready.d": "exit 3"}, true},
-		{map[string]string{"ready.d": "exit 3"}, true}, // the cluster now exists, but has no key
-		{map[string]string{"ready.d": createKey}, false},
-		{map[string]string{"boot.d": "exit 3", "ready.d": "exit 3"}, false},
+		{map[string]string{"boot.d": "exit 3"}, "exit status 3\nTo keep running"}, // there is no data yet
+		{map[string]string{"ready.d": createKey + " && exit 3"}, halfInitialized},
+		{map[string]string{"ready.d": "exit 3"}, halfInitialized},
+		{map[string]string{"boot.d": "exit 3"}, halfInitialized},
+		{map[string]string{"ready.d": "true"}, ""},
+		{map[string]string{"boot.d": "exit 3", "ready.d": "exit 3"}, ""},
 	} {
 		err := serveWithScripts(t, dir, start.scripts)
-		if start.fails && (err == nil || !strings.Contains(err.Error(), "exit status 3")) {
-			t.Errorf("start %d returned %v, want the script's failure", i+1, err)
+		if start.want != "" && (err == nil || !strings.Contains(err.Error(), start.want)) {
+			t.Errorf("start %d returned %v, want %q", i+1, err, start.want)
 		}
-		if !start.fails && err != nil {
+		if start.want == "" && err != nil {
 			t.Errorf("start %d: %v", i+1, err)
 		}
 	}
+}
+
+func TestWaysOutOfAnUnfinishedStart(t *testing.T) {
+	sizetest.Slow(t)
+	failing := map[string]string{"ready.d": "exit 3"}
+	unfinished := func(t *testing.T) (dir, data string) {
+		dir = t.TempDir()
+		if err := serveWithScripts(t, dir, failing); err == nil {
+			t.Fatal("the first start survived a failed script")
+		}
+		return dir, filepath.Join(dir, "meridian")
+	}
+
+	t.Run("plain serve", func(t *testing.T) {
+		dir, data := unfinished(t)
+		t.Run("start", func(t *testing.T) { serveInProcess(t, "--data", data) })
+		if err := serveWithScripts(t, dir, failing); err != nil {
+			t.Error(err)
+		}
+	})
+	t.Run("purge", func(t *testing.T) {
+		_, data := unfinished(t)
+		runWithEnv(nil, "down", "--purge", "--data", data).want(t, 0, "deleted "+data)
+	})
 }
 
 func TestInitScriptsOfEveryStageGetTheEndpoint(t *testing.T) {

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/meridian-kms/meridian/cluster/operate"
+	"github.com/meridian-kms/meridian/cluster/operate/datadir"
 	"github.com/meridian-kms/meridian/cluster/operate/dropin"
 	"github.com/meridian-kms/meridian/cluster/operate/inprocess"
 	"github.com/meridian-kms/meridian/cluster/study/console"
@@ -25,8 +26,6 @@ type serveFlags struct {
 	fullDropIn  bool
 	emulator    dropin.Settings // from the environment, with --drop-in
 	healthCheck bool
-
-	strictScripts bool // a failed init script ends a first start
 }
 
 // serve builds `meridian serve`, which runs a whole cluster in one process.
@@ -186,6 +185,9 @@ func (a *app) boolVar(name string) (bool, error) {
 // serveUntilDone prints the endpoints and "Ready.", then blocks until ctx is canceled.
 func (a *app) serveUntilDone(ctx context.Context, c *inprocess.Cluster, o *serveFlags) error {
 	if err := a.printEndpoints(c.Cluster, a.commandPrefix()+" env"); err != nil {
+		return err
+	}
+	if err := datadir.MarkFinished(c.Dir); err != nil {
 		return err
 	}
 	a.note("Ready.")

@@ -58,7 +58,7 @@ func clusterContents() *contents {
 			`identity\.yaml(\.last)?`, `(source-shares|start-rules|throttle)\.yaml`,
 			`(front|supervisor)\.log(\.old)?`, `front\.pid`, `nodes\.sock`, `seeding(-scope)?\.lock`,
 			`hsm`, `owner\.mark`, `removed-nodes`, `rules\.json(\.new)?`, `terraform\.lock`, `tool-keys`,
-			`watermarks`, `xks-proxy`, `xks-routes`,
+			`unfinished\.mark`, `watermarks`, `xks-proxy`, `xks-routes`,
 		),
 		shared: []subdirectory{{names(`archive`), &archive}, {names(anyRegion + asideSuffix), &region}},
 	}

@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	"github.com/meridian-kms/meridian/cluster/internal/client"
-	"github.com/meridian-kms/meridian/cluster/internal/process"
 	"github.com/meridian-kms/meridian/cluster/operate"
 	"github.com/meridian-kms/meridian/internal/shellquote"
 	"github.com/meridian-kms/meridian/region/layout"
@@ -32,17 +31,13 @@ func (a *app) checkFallback(url, flag string, failures []string) error {
 
 // checkDataDirIsMeant is called before a command uses the cluster in a.data.
 func (a *app) checkDataDirIsMeant(ctx context.Context) error {
-	dir, err := client.CanonicalDir(a.data)
+	file, err := layout.ReadCluster(layout.Dir(a.data))
 	if err != nil {
 		return nil // the command reports it
 	}
-	file, err := layout.ReadCluster(dir)
-	if err != nil {
-		return nil // likewise
-	}
-	running := process.CountAlive(dir) > 0
+	running := isRunning(a.data)
 	if a.changes && !running {
-		if err := a.checkNotCopy(ctx, dir, file); err != nil {
+		if err := a.checkNotCopy(ctx, a.data, file); err != nil {
 			return err
 		}
 	}
@@ -54,22 +49,22 @@ func (a *app) checkDataDirIsMeant(ctx context.Context) error {
 		_, err := a.checkNoOtherServer(ctx, a.data, file)
 		return err
 	}
-	a.noteOtherServer(ctx, dir, file, running)
+	a.noteOtherServer(ctx, a.data, file)
 	return nil
 }
 
 // checkNotCopy rejects a stopped copy of a running cluster's directory. It has the same ports, ID and certificates, so
 // the running cluster would obey.
-func (a *app) checkNotCopy(ctx context.Context, dir layout.Dir, file *layout.Cluster) error {
+func (a *app) checkNotCopy(ctx context.Context, dir string, file *layout.Cluster) error {
 	other, err := a.connect(ctx, "http://"+file.Addr(file.Port))
 	if err != nil || other.overview.ClusterID != file.ID || other.serves(dir, file) {
 		return nil
 	}
 	return fmt.Errorf("%s is a stopped copy, and another cluster with its ID runs on its ports: "+
-		"stop that one, or select it with %s", a.data, a.flagFor(other))
+		"stop that one, or select it with %s", dir, a.flagFor(other))
 }
 
-// checkNoOtherServer returns an error if the environment selects another server than the running cluster in dir.
+// checkNoOtherServer returns an error if the environment selects another server than the cluster in dir.
 // Otherwise it returns the failures of the variables at which it found no server, for checkFallback.
 func (a *app) checkNoOtherServer(ctx context.Context, dir string, file *layout.Cluster) ([]string, error) {
 	var failures []string
@@ -84,20 +79,20 @@ func (a *app) checkNoOtherServer(ctx context.Context, dir string, file *layout.C
 		case err != nil:
 			failures = append(failures, source.variable+": "+message(err))
 			continue
-		case other.serves(layout.Dir(dir), file):
+		case other.serves(dir, file):
 			return failures, nil
 		default:
 			flag = a.flagFor(other)
 		}
-		return nil, fmt.Errorf("%w: a cluster runs in %s, but %s names the server at %s\nAdd --data %s or %s",
+		return nil, fmt.Errorf("%w: there is a cluster in %s, but %s names the server at %s\nAdd --data %s or %s",
 			errAmbiguousTarget, dir, source.variable, source.url, shellquote.Join(dir), flag)
 	}
 	return failures, nil
 }
 
-// noteOtherServer warns if the default directory takes precedence over another local server that the user probably
+// noteOtherServer warns if the cluster in dir takes precedence over another local server that the user probably
 // means: one that a variable names, or one that has taken the cluster's port.
-func (a *app) noteOtherServer(ctx context.Context, dir layout.Dir, file *layout.Cluster, running bool) {
+func (a *app) noteOtherServer(ctx context.Context, dir string, file *layout.Cluster) {
 	source := a.endpointSources()[0]
 	if !isLoopbackURL(source.url) || (source.variable == "" && file.Port != operate.DefaultPort) {
 		return
@@ -109,15 +104,20 @@ func (a *app) noteOtherServer(ctx context.Context, dir layout.Dir, file *layout.
 		return
 	}
 
-	a.note("using the cluster in %s; for the server at %s, add %s", a.data, other.remote.URL, a.flagFor(other))
-	if !a.json && !running {
-		a.note("that cluster is stopped, but hides the server until `meridian down --purge` deletes it and its keys")
+	a.note("using the cluster in %s; for the server at %s, add %s", dir, other.remote.URL, a.flagFor(other))
+	if !a.json && !isRunning(dir) {
+		purge := "meridian down --purge"
+		if dir != a.data {
+			purge += " --data " + shellquote.Join(dir)
+		}
+		a.note("that cluster is stopped, but hides the server until `%s` deletes it and its keys", purge)
 	}
 }
 
 // serves reports whether a remote target is the cluster in dir, and not one with a copy of that directory.
-func (t target) serves(dir layout.Dir, file *layout.Cluster) bool {
-	isCopy := t.hasLocalDir() && !sameFile(t.overview.Folder, string(dir))
+func (t target) serves(dir string, file *layout.Cluster) bool {
+	canonical, _ := client.CanonicalDir(dir)
+	isCopy := t.hasLocalDir() && !sameFile(t.overview.Folder, string(canonical))
 	return t.overview.ClusterID == file.ID && !isCopy
 }
 

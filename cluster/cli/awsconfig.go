@@ -10,7 +10,7 @@ import (
 )
 
 func (a *app) awsConfig() *cobra.Command {
-	return a.declare(traits{readOnly: true}, &cobra.Command{
+	return a.declare(traits{readOnly: true, configuresClients: true}, &cobra.Command{
 		Use:   "aws-config",
 		Short: "Print an AWS profile for each Region, for ~/.aws/config",
 		Example: `  meridian aws-config > meridian.config

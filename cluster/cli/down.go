@@ -107,7 +107,8 @@ func (a *app) runDown(cmd *cobra.Command, purge bool) error {
 	case foundNothing:
 		others = inprocess.Detached() // on ports that no variable names
 	}
-	if project := a.projectDataDir(); searched && project != "" && !slices.Contains(others, project) {
+	project := a.projectDataDir()
+	if searched && project != "" && isRunning(project) && !slices.Contains(others, project) {
 		others = append(others, project)
 	}
 	for _, dir := range others {

@@ -53,6 +53,7 @@ func TestTranscripts(t *testing.T) {
 		Setup: func(e *testscript.Env) error {
 			e.Values[testKey{}] = e.T()
 			port := clustertest.FreePort(e.T().(testing.TB), 2, 2)
+			e.Setenv("TESTPID", strconv.Itoa(os.Getpid())) // for --exit-with
 			e.Setenv("PORT", strconv.Itoa(port))
 			e.Setenv("OTHERPORT", strconv.Itoa(port+50))           // in the same reserved port block, for testing a port change
 			e.Setenv("AWS_ENDPOINT_URL_KMS", "http://127.0.0.1:1") // avoid finding an unrelated local cluster

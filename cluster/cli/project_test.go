@@ -37,11 +37,16 @@ func TestCommandFindsItsProject(t *testing.T) {
 
 	runBelow(src, naming(noServer), "down", "--purge").want(t, 0, "another cluster is running in "+data)
 
+	// A server in the foreground that no variable names may be a test's.
+	here := serveInProcess(t, "--regions", "us-east-1")
+	runBelow(src, nil, "clock", "advance", "1d").want(t, 2, "a server was started in this directory")
+	runBelow(src, naming(here), "clock", "advance", "3d").want(t, 0, "3d ahead")
+
 	// The nearest cluster is the project's, even if it is stopped.
-	stopped := layout.Dir(filepath.Join(project, "app", process.DefaultDataDir))
-	kmstest.OK(t, os.Mkdir(string(stopped), 0o700))
-	kmstest.OK(t, os.WriteFile(stopped.ClusterFile(), []byte("{}"), 0o600))
-	runBelow(src, naming(noServer), "status").want(t, 1, "no cluster in "+src)
+	nearest := layout.Dir(filepath.Join(project, "app", process.DefaultDataDir))
+	kmstest.OK(t, os.Mkdir(string(nearest), 0o700))
+	kmstest.OK(t, os.WriteFile(nearest.ClusterFile(), []byte("{}"), 0o600))
+	runBelow(src, naming(noServer), "status").want(t, 1, nearest.ClusterFile())
 }
 
 func TestCommandIgnoresAnotherUsersProject(t *testing.T) {

@@ -18,6 +18,10 @@ type traits struct {
 	ownsDataDir bool // creates, runs or deletes the cluster in --data, and so never selects a parent directory's
 	runsCluster bool // runs the cluster in --data, whichever server the environment names
 
+	// configuresClients marks a command whose output replaces the endpoint variables. Below a project whose cluster
+	// runs, it ignores them, because they may be left from another project.
+	configuresClients bool
+
 	// daemon marks a long-lived cluster process, and implies handlesSignal and outlivesReaders. Its panics are not
 	// recovered, so that the stack trace reaches the log.
 	daemon bool

@@ -18,8 +18,8 @@
 // this off.
 //
 // A client or configuration that was made before [Start] is not protected, and neither are credentials in code: their
-// requests go to AWS. This TestMain makes them fail instead, even those of a package-level client, because Go reads its
-// proxy settings at the first request. It blocks all HTTPS except to loopback:
+// requests go to AWS. This TestMain blocks all HTTPS except to loopback. Go reads its proxy settings once, so it has no
+// effect if an init function has already sent a request:
 //
 //	func TestMain(m *testing.M) {
 //		os.Setenv("HTTPS_PROXY", "http://127.0.0.1:1") // a closed port

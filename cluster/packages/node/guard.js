@@ -1,4 +1,4 @@
-// Refuses this process's signed requests to AWS while a handle is open, whenever and however their client was made.
+// Refuses this process's signed requests to AWS while a handle is open, if they use the sockets of Node.js.
 //
 // HTTP/1 is inspected in _writeGeneric, the private method with which a socket hands data to the system. That covers
 // node:http, fetch and proxies. The public write method is not low enough: nock 15 and MSW 3 use real sockets, and
@@ -115,7 +115,9 @@ function parseHeaders(session, headers) {
 function refusal({ method, target, authority, authorization, contentType }, servers) {
   const host = authority.toLowerCase().replace(/\.?(:\d+)?$/, "");
   const isAws = awsHost.test(host) && !usersHost.test(host) && ![...servers].some((url) => url.hostname === host);
-  const isPresignedWrite = !["GET", "HEAD"].includes(method) && presigned.test(target);
+  // The query APIs of other services can write by GET.
+  const isDownload = s3Host.test(host) && ["GET", "HEAD"].includes(method);
+  const isPresignedWrite = !isDownload && presigned.test(target);
   // A presigned POST has its signature in the body, so any form for S3 counts as one.
   const isPresignedPost = s3Host.test(host) && contentType.startsWith("multipart/form-data");
   const isSigned = authorization.startsWith("AWS") || isPresignedWrite || isPresignedPost;

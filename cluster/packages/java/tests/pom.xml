@@ -29,7 +29,7 @@
         <junit.version>5.10.2</junit.version>
         <sdk.version>2.28.0</sdk.version> <!-- the last one that ignores aws.endpointUrl -->
         <hidden.jar>none:none</hidden.jar>
-        <excluded.tests>SystemPropertiesTest, ControlsTest, HandleTest, JsonTest, ProcessTest, ServerTest</excluded.tests>
+        <excluded.tests>SystemPropertiesTest, ControlsTest, HandleTest, JsonTest, KotlinTest, ProcessTest, ServerTest</excluded.tests>
       </properties>
     </profile>
   </profiles>

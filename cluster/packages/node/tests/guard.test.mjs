@@ -63,6 +63,7 @@ test("other signers and HTTP/2 are refused", async (t) => {
   assert.throws(() => session.request({ ":method": "POST", authorization }), refusal);
   await assert.rejects(send("/", { headers: { authorization } }), refusal);
   await assert.rejects(send("/a?X-Amz-Signature=0", { method: "PUT" }), refusal);
+  await assert.rejects(send("/?Action=DeleteTopic&X-Amz-Signature=0"), refusal);
   await once(session.request({ ":path": "/unsigned" }), "response");
   assert.equal(received, 1);
 });
@@ -80,7 +81,7 @@ test("a presigned POST to S3 is refused, but not a form for another service", as
 test("unsigned requests and presigned downloads work", async (t) => {
   await forTest(t);
   await send("/", { method: "POST" });
-  await send("/a?X-Amz-Signature=0");
+  await send("/a?X-Amz-Signature=0", { hostname: "orders.s3.amazonaws.com" });
   assert.equal(received, 2);
 });
 

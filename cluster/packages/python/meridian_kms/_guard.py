@@ -1,4 +1,4 @@
-"""Refuses this process's signed requests to AWS while a handle is open, whenever and however their client was made.
+"""Refuses this process's signed requests to AWS while a handle is open, in the HTTP clients of `install`.
 
 The hooks lie below those of mocks such as moto and VCR, so only a request that would reach a socket is refused.
 """
@@ -9,6 +9,7 @@ import _socket
 import contextvars
 import functools
 import importlib
+import inspect
 import re
 import sys
 from collections.abc import Callable, Iterable
@@ -47,9 +48,11 @@ def _refusal(method: str, url: str, headers: Iterable[tuple[Any, Any]]) -> AwsRe
     host = (address.hostname or "").rstrip(".")
 
     is_aws = _AWS_HOST.search(host) and not _USERS_HOST.search(host) and host not in servers
-    is_presigned_write = method not in ("GET", "HEAD") and _PRESIGNED.search(url)
+    is_s3 = _S3_HOST.search(host)
+    is_download = is_s3 and method in ("GET", "HEAD")  # the query APIs of other services can write by GET
+    is_presigned_write = not is_download and _PRESIGNED.search(url)
     # A presigned POST has its signature in the body, so any form for S3 counts as one.
-    is_presigned_post = _S3_HOST.search(host) and fields.get("content-type", "").startswith("multipart/form-data")
+    is_presigned_post = is_s3 and fields.get("content-type", "").startswith("multipart/form-data")
     is_signed = fields.get("authorization", "").startswith("AWS") or is_presigned_write or is_presigned_post
     if not (is_aws and is_signed):
         return None
@@ -108,14 +111,31 @@ def _httpcore_send(send: Callable[..., Any], connection: Any, request: Any) -> A
     return send(connection, request)
 
 
-def _wrap(module: str, owner: str, method: str, hook: Callable[..., Any]) -> None:
-    """Route the calls of a method through a hook, whose first argument is the original."""
+def _find(module: str, name: str) -> Any:
+    """Return a member of a module, or None."""
     try:
-        cls = getattr(importlib.import_module(module), owner)
-    except ImportError:
+        return getattr(importlib.import_module(module), name)
+    except Exception:  # an old library can fail in any way, and the tests may never import it
+        return None
+
+
+def _wrap(module: str, owner: str, method: str, hook: Callable[..., Any]) -> None:
+    """Route the calls of a method, if it exists, through a hook whose first argument is the original."""
+    cls = _find(module, owner)
+    original = cls and getattr(cls, method, None)
+    if original is None:
         return
-    original = getattr(cls, method)
-    setattr(cls, method, functools.wraps(original)(lambda *args, **kwargs: hook(original, *args, **kwargs)))
+
+    def call(*args: Any, **kwargs: Any) -> Any:
+        return hook(original, *args, **kwargs)
+
+    async def call_async(*args: Any, **kwargs: Any) -> Any:
+        return await hook(original, *args, **kwargs)
+
+    # Mocks inspect the method: unittest.mock for a coroutine, and RESPX with getfullargspec, which ignores __wrapped__.
+    wrapper: Any = call_async if inspect.iscoroutinefunction(original) else call
+    wrapper.__signature__ = inspect.signature(original)
+    setattr(cls, method, functools.wraps(original)(wrapper))
 
 
 @functools.cache
@@ -126,6 +146,8 @@ def install() -> None:
     _wrap("botocore.exceptions", "HTTPClientError", "__init__", _botocore_error)
     _wrap("aiohttp", "BaseConnector", "connect", _aiohttp_connect)
     for package in ("httpcore", "httpcore2"):  # the transports of httpx and httpx2, which aiobotocore can use too
+        if _find(package, "Request") is None:  # before 0.14, the methods have other parameters
+            continue
         for module, owner in _HTTPCORE_CONNECTIONS.items():
             _wrap(f"{package}._sync.{module}", owner, "handle_request", _httpcore_send)
             _wrap(f"{package}._async.{module}", f"Async{owner}", "handle_async_request", _httpcore_send)

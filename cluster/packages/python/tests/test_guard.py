@@ -5,9 +5,13 @@
 
 import asyncio
 import http.server
+import inspect
 import os
+import subprocess
+import sys
 import threading
 import urllib.request
+from unittest import mock
 
 import boto3
 import botocore
@@ -106,6 +110,8 @@ def test_other_signers_are_refused(aws, meridian):
         aws.open(f"http://{HOST}/", data=b"{}", headers={"Authorization": "AWS4-HMAC-SHA256 Credential=a"})
     with refused():
         aws.open(f"http://{HOST}/a?X-Amz-Signature=0", method="PUT")
+    with refused():
+        aws.open(f"http://{HOST}/?Action=DeleteTopic&X-Amz-Signature=0")
     assert aws.requests == []
 
 
@@ -192,3 +198,33 @@ def test_vcr_replays_but_does_not_record(aws, unguarded, tmp_path):
         with vcr.use_cassette(tmp_path / "new.yaml"), refused():
             aws.client().list_keys()
     assert len(aws.requests) == 1
+
+
+def test_wrapped_method_keeps_its_parameters(meridian):
+    parameters = inspect.getfullargspec(botocore.httpsession.URLLib3Session.send).args  # as RESPX reads them
+    assert parameters == ["self", "request"]
+
+
+def test_wrapped_coroutine_is_patched_with_an_async_mock(meridian):
+    with mock.patch.object(pytest.importorskip("aiohttp").BaseConnector, "connect") as connect:
+        assert isinstance(connect, mock.AsyncMock)
+
+
+@pytest.mark.parametrize(
+    ("package", "connection"),
+    [
+        ("Request = object", ""),
+        ("Request = object", "class HTTPConnection: pass"),
+        ("raise AttributeError('needs another h11')", ""),
+        ("", "class HTTPConnection:\n    def handle_request(self, method, url): pass"),
+    ],
+    ids=["no class", "no method", "failing import", "other parameters"],
+)
+def test_old_library_is_skipped(tmp_path, package, connection):
+    (tmp_path / "httpcore/_sync").mkdir(parents=True)
+    (tmp_path / "httpcore/__init__.py").write_text(package)
+    (tmp_path / "httpcore/_sync/connection.py").write_text(connection)
+    program = "import meridian_kms; meridian_kms._guard.install()"
+    if "handle_request" in connection:
+        program += "; import httpcore._sync.connection as c; c.HTTPConnection().handle_request('GET', '/')"
+    subprocess.run([sys.executable, "-c", program], cwd=tmp_path, check=True)

@@ -18,7 +18,7 @@ import software.amazon.awssdk.core.interceptor.ExecutionInterceptor;
 import software.amazon.awssdk.http.SdkHttpRequest;
 
 /**
- * Refuses the JVM's signed requests to AWS while a test uses Meridian, whenever and however their client was built.
+ * Refuses the signed requests to AWS of both SDKs for Java while a test uses Meridian, whenever their client was built.
  * Each SDK adds its nested class to every client, because a resource of the jar names it. Either SDK may be missing
  * from the class path, so only that class names its types.
  */
@@ -36,14 +36,18 @@ final class AwsGuard {
     private AwsGuard() {}
 
     /** Turns the guard on until {@link #release}. The endpoint is that of the holder's server, or empty. */
-    static void hold(Object holder, String endpoint) {
+    static synchronized void hold(Object holder, String endpoint) {
         if (!Set.of("1", "true").contains(System.getenv().getOrDefault(KEEP, ""))) {
             HOLDERS.put(holder, hostOf(URI.create(endpoint)));
+            SystemProperties.hideKeyFromKotlin();
         }
     }
 
-    static void release(Object holder) {
+    static synchronized void release(Object holder) {
         HOLDERS.remove(holder);
+        if (HOLDERS.isEmpty()) {
+            SystemProperties.revealKey();
+        }
     }
 
     private static String hostOf(URI uri) {

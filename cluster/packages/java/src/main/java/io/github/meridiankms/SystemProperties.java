@@ -6,10 +6,15 @@ import java.net.URI;
 import java.nio.charset.StandardCharsets;
 import java.util.ArrayDeque;
 import java.util.Deque;
+import java.util.HashMap;
+import java.util.Map;
 
 /** Points new clients of the SDK for Java 2 at a server. One handle at a time may do so. */
 final class SystemProperties {
     private static final Deque<Runnable> UNDO = new ArrayDeque<>();
+    private static final Map<String, String> HIDDEN_KEY =
+            Map.of("aws.accessKeyId", "hidden-by-meridian", "aws.secretAccessKey", "hidden-by-meridian");
+    private static final Map<String, String> USERS_KEY = new HashMap<>(); // what HIDDEN_KEY has replaced
     private static Meridian owner;
 
     private SystemProperties() {}
@@ -47,6 +52,32 @@ final class SystemProperties {
         while (owner == meridian) { // a handle's oldest action restores the previous owner
             UNDO.pop().run();
         }
+    }
+
+    /**
+     * The SDK for Kotlin has no global hook for {@link AwsGuard}, so it gets a key that AWS rejects, in the properties
+     * that come first in its credential chain. A development key stays.
+     */
+    static synchronized void hideKeyFromKotlin() {
+        String key = System.getProperty("aws.accessKeyId");
+        if (key == null || System.getProperty("aws.secretAccessKey") == null) { // the chain skips half a pair
+            key = System.getenv("AWS_SECRET_ACCESS_KEY") == null ? null : System.getenv("AWS_ACCESS_KEY_ID");
+        }
+        boolean isHarmless = key != null && key.matches("test|\\d{12}|hidden-by-meridian");
+        String chain = "aws/sdk/kotlin/runtime/auth/credentials/DefaultChainCredentialsProvider";
+        if (!isHarmless && !classFile(chain).isEmpty()) {
+            HIDDEN_KEY.forEach((name, value) -> USERS_KEY.put(name, swap(name, value)));
+        }
+    }
+
+    /** Undoes {@link #hideKeyFromKotlin}, except in the properties that other code has set since. */
+    static synchronized void revealKey() {
+        USERS_KEY.forEach((name, value) -> {
+            if (HIDDEN_KEY.get(name).equals(System.getProperty(name))) {
+                swap(name, value);
+            }
+        });
+        USERS_KEY.clear();
     }
 
     private static void put(String name, String value) {

@@ -130,6 +130,7 @@ func (n *node) boot() {
 		Primitives:  builtin.Set(),
 		Generator:   s.world.options.Generator,
 		Random:      s.world.ids,
+		DrawID:      s.world.drawID,
 		Wall:        s.world.wall,
 		Logger:      slog.New(slog.DiscardHandler),
 		Record:      audit,
@@ -234,4 +235,9 @@ func (w *World) Act(ctx context.Context, act world.Act, targets ...string) error
 		}
 	}
 	return nil
+}
+
+// drawID keeps the checksum out of key IDs. Lag delays depend on the ID, so a seed's results would change with it.
+func (w *World) drawID(_ string, b []byte) {
+	_, _ = w.ids.Read(b) // ChaCha8.Read never fails
 }

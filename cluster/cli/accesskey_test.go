@@ -20,7 +20,8 @@ func TestSwappedSecretIsNeitherPrintedNorStored(t *testing.T) {
 		dir := t.TempDir()
 		data := filepath.Join(dir, "data")
 		t.Run(mode, func(t *testing.T) {
-			server := serveInProcess(t, "--data", data, "--regions", "us-east-1", "--record", filepath.Join(dir, "calls"), mode)
+			recording := filepath.Join(dir, "calls")
+			server := serveInProcess(t, "--data", data, "--regions", "us-east-1", "--record", recording, mode)
 			for _, secret := range []string{marker + "Characters0123456789a", marker + "/haracters0123456789a"} {
 				for _, scope := range []string{"us-east-1/kms", "us-east-1/sts", "mars-1/kms"} {
 					sendWithAccessKey(t, server, secret, scope)

@@ -6,7 +6,7 @@
 // --fixed-ids have no checksum, so such a cluster cannot tell, and rejects nothing.
 //
 // Under `meridian explore` and `meridian chaos`, any earlier state is the user's, even one with Meridian's keys. While
-// a cluster has their [Guard], the key must therefore be one that the Region has or had, or whose replica is on its way.
+// a cluster has their [Guard], the Region must therefore have or have had the key, or a replica be on its way.
 //
 // The gateway may be another process, and may restart. A Guard is therefore a lock on a file in the cluster's
 // directory, which also ends if its process is killed. The gateway lists the rejected keys in that file.

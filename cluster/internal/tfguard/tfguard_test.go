@@ -52,7 +52,8 @@ func TestTerraformForgetsOnlyMeridiansKeys(t *testing.T) {
 }
 
 func TestFixedIDsAreNotGuarded(t *testing.T) {
-	terraform := kmstest.Start(t, kmstest.Regions(east), kmstest.Flags("--fixed-ids", "orders")).In(east).With(asTerraform)
+	server := kmstest.Start(t, kmstest.Regions(east), kmstest.Flags("--fixed-ids", "orders"))
+	terraform := server.In(east).With(asTerraform)
 	if id := terraform.Make(false); arn.HasChecksum(id) {
 		t.Errorf("the fixed ID %s has a checksum, and so differs from that of earlier releases", id)
 	}

@@ -3,37 +3,36 @@ package node
 import (
 	"context"
 	"hash/crc32"
+	"slices"
 	"time"
 
 	"github.com/meridian-kms/meridian/internal/wake"
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
-// firstElectionPoll is how often the first candidate of a new Region checks which voters have started.
+// firstElectionPoll is how often a node that has just started checks whether another voter has.
 const firstElectionPoll = 5 * time.Millisecond
 
-// ElectFirstLeader spares a new Region its first election timeout, which would only detect that no leader exists.
-//
-// Several candidates would split the vote, so all voters derive the same one from the cluster's ID. That varies the
-// first leader between clusters, as the timeout does. The candidate waits until a majority listens, because Raft
-// asks for each vote only once. If it fails, the usual timeout follows.
+// ElectFirstLeader spares a Region whose nodes start together its election timeout, which would only detect that no
+// leader exists. If a voter stays down, or the election fails, the usual timeout follows.
 func (n *Node) ElectFirstLeader(ctx context.Context) {
 	c := &n.config
 	voters := c.Region.Voters()
-	if c.Region.Bootstrapped || len(voters) < 2 { // a lone voter campaigns at every start
+	if len(voters) < 2 { // a lone voter campaigns at every start
 		return
 	}
-	hash := crc32.ChecksumIEEE([]byte(c.Cluster.ID + c.Region.Name))
-	if voters[hash%uint32(len(voters))].ID != c.Node.ID {
+	ctx, cancel := context.WithTimeout(ctx, c.Cluster.ElectionTimeout())
+	defer cancel()
+	if n.firstCandidate(ctx, voters) != c.Node.ID {
 		return
 	}
 
-	ctx, cancel := context.WithTimeout(ctx, c.Cluster.ElectionTimeout())
-	defer cancel()
-	for ctx.Err() == nil && !n.majorityListens(ctx, voters) {
-		wake.Sleep(ctx, firstElectionPoll)
+	// The pre-vote protects a leader only from a minority, and a majority may have restarted before it stepped down.
+	leads := func(voter layout.Node) bool {
+		_, err := n.peers.Position(ctx, voter.Internal)
+		return err == nil
 	}
-	if ctx.Err() != nil {
+	if slices.ContainsFunc(voters, leads) || ctx.Err() != nil {
 		return
 	}
 	if err := n.log.TimeOutNow(); err != nil {
@@ -41,12 +40,24 @@ func (n *Node) ElectFirstLeader(ctx context.Context) {
 	}
 }
 
-func (n *Node) majorityListens(ctx context.Context, voters []layout.Node) bool {
-	listening := 0
-	for _, voter := range voters {
-		if n.probe(ctx, voter.Internal) == nil {
-			listening++
+// firstCandidate waits until all voters respond, and returns the ID of one with the longest log, or "" if ctx ends.
+//
+// Several candidates would split the vote, so each voter must derive the same one. The cluster's ID breaks a tie,
+// which varies the first leader between clusters, as the timeout does.
+func (n *Node) firstCandidate(ctx context.Context, voters []layout.Node) (id string) {
+	first := crc32.ChecksumIEEE([]byte(n.config.Cluster.ID+n.config.Region.Name)) % uint32(len(voters))
+	var longest uint64
+	for _, voter := range slices.Concat(voters[first:], voters[:first]) {
+		status, err := n.peers.MemberStatus(ctx, voter.Internal)
+		for err != nil {
+			if wake.Sleep(ctx, firstElectionPoll) != nil {
+				return ""
+			}
+			status, err = n.peers.MemberStatus(ctx, voter.Internal)
+		}
+		if status.Last > longest {
+			id, longest = voter.ID, status.Last
 		}
 	}
-	return listening > len(voters)/2
+	return id
 }

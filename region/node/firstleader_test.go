@@ -7,7 +7,10 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/aws/aws-sdk-go-v2/service/kms"
+
 	"github.com/meridian-kms/meridian/eventlog/raftlog"
+	"github.com/meridian-kms/meridian/region/layout"
 	"github.com/meridian-kms/meridian/region/node/nodetest"
 )
 
@@ -37,22 +40,85 @@ func TestNewRegionElectsAtOnce(t *testing.T) {
 	}
 }
 
-// A node that starts late must not depose the leader that the others have elected meanwhile.
-func TestFirstElectionKeepsExistingLeader(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := nodetest.New(t, 3, "us-east-1")
-		c.Ready()
-		for _, name := range slices.Sorted(maps.Keys(c.Nodes)) {
-			c.Stop(name)
-			time.Sleep(5 * time.Second)
-			want := c.Nodes[c.Leader("us-east-1")].Status().Term
+// startTogether starts nodes of a Region that has run before, as `meridian up` and `meridian start` do.
+func startTogether(c *nodetest.Cluster, names []string) {
+	for _, name := range names {
+		c.Start(name)
+		go c.Nodes[name].ElectFirstLeader(c.T.Context())
+	}
+}
 
-			c.Start(name)
-			c.Nodes[name].ElectFirstLeader(t.Context())
+func newBootstrappedRegion(t *testing.T, nodes int) (c *nodetest.Cluster, names []string) {
+	c = nodetest.New(t, nodes, "us-east-1")
+	c.Ready()
+	c.File.Regions[0].Bootstrapped = true
+	if err := layout.WriteCluster(c.Dir, &c.File); err != nil {
+		t.Fatal(err)
+	}
+	return c, slices.Sorted(maps.Keys(c.Nodes))
+}
+
+func TestRestartedRegionElectsAtOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, names := newBootstrappedRegion(t, 3)
+		for _, behind := range names { // it misses a write, and so cannot win
+			c.Kill(behind)
 			time.Sleep(5 * time.Second)
-			if got := c.Nodes[name].Status().Term; got != want {
-				t.Errorf("the start of %s has raised the term from %d to %d", name, want, got)
+			if _, err := c.Client(c.Leader("us-east-1")).CreateKey(t.Context(), &kms.CreateKeyInput{}); err != nil {
+				t.Fatal(err)
 			}
+			for name := range c.Nodes {
+				c.Kill(name)
+			}
+
+			began := time.Now()
+			startTogether(c, names)
+			c.Eventually("a node leads", func() bool { return c.Leader("us-east-1") != "" })
+			if took := time.Since(began); took >= raftlog.DefaultElection {
+				t.Errorf("with %s behind, the election took %v, want less than its timeout", behind, took)
+			}
+			c.Ready()
 		}
 	})
+}
+
+// Every set of followers restarts: at once, and after a pause that a leader without a majority outlasts.
+func TestFirstElectionKeepsLiveLeader(t *testing.T) {
+	for _, nodes := range []int{3, 5} {
+		synctest.Test(t, func(t *testing.T) {
+			c, names := newBootstrappedRegion(t, nodes)
+			for range 2 { // one leader may be the first candidate itself
+				leader := c.Leader("us-east-1")
+				followers := slices.DeleteFunc(slices.Clone(names), func(name string) bool { return name == leader })
+				for set := 1; set < 1<<len(followers); set++ {
+					var restarted []string
+					for i, name := range followers {
+						if set&(1<<i) != 0 {
+							restarted = append(restarted, name)
+						}
+					}
+					wantLeaderKept(t, c, restarted, 0)
+					wantLeaderKept(t, c, restarted, raftlog.DefaultElection/2)
+				}
+				c.Stop(leader)
+				startTogether(c, []string{leader})
+				c.Ready()
+			}
+		})
+	}
+}
+
+func wantLeaderKept(t *testing.T, c *nodetest.Cluster, restarted []string, downtime time.Duration) {
+	t.Helper()
+	leader := c.Nodes[c.Leader("us-east-1")]
+	want := leader.Status().Term
+	for _, name := range restarted {
+		c.Kill(name)
+	}
+	time.Sleep(downtime)
+	startTogether(c, restarted)
+	time.Sleep(2 * raftlog.DefaultElection)
+	if got := leader.Status().Term; got != want {
+		t.Fatalf("the start of %v after %v has raised the term from %d to %d", restarted, downtime, want, got)
+	}
 }

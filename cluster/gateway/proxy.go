@@ -85,6 +85,8 @@ func (g *Gateway) proxy(w http.ResponseWriter, x *exchange, directive inject.Dir
 				continue
 			case <-time.After(g.timing.readyWait - time.Since(start)):
 				return noReadyNodeResponse(w, x.RequestID, p.region, lastUnready)
+			case <-g.stopping: // no probe will find a ready node, and the wait would delay the shutdown
+				return noReadyNodeResponse(w, x.RequestID, p.region, lastUnready)
 			case <-r.Context().Done():
 				return response{}
 			}

@@ -24,8 +24,8 @@ func (a *app) console() *cobra.Command {
 		Long: `Prints the URL of the web console, which shows the cluster's events and pending replication and
 can inject and heal faults.
 
-If the cluster has an identity file or rejects the development access keys, the URL includes an
-access code that is valid for up to 12 hours. Keep it secret: it grants full administrative access.
+If the cluster rejects the development access keys, the console needs the access code in the URL,
+which is valid for up to 12 hours. Keep it secret: it grants full administrative access.
 The code is in the data directory, so over HTTP the command prints the URL without it.`,
 		Example: `  meridian console`,
 		Args:    exactly(0),

@@ -58,6 +58,7 @@ func logNames(ctx context.Context, c *client.Client, args []string) ([]string, e
 	case slices.Contains(others, args[0]):
 		return args, nil
 	}
+	c.AwaitElections(ctx, args[0])
 	return c.Resolve(ctx, args[0])
 }
 

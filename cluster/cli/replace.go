@@ -31,6 +31,7 @@ is interrupted, run it again.`,
 			if err := noderole.CheckCommand("replace", args[0]); err != nil {
 				return fmt.Errorf("%w: %w", operate.ErrUsage, err)
 			}
+			c.Client().AwaitElections(ctx, args[0])
 			name, err := c.Client().ResolveLeader(ctx, args[0])
 			if err != nil {
 				return err

@@ -41,7 +41,7 @@ invariants of multi-Region keys. Examples are one writer per version, one primar
 key material in use before every replica has it, and no deleted key coming back. With --follow,
 it checks new events every second until interrupted, and must then be able to read every log.
 
-Exit codes: 1 an inconsistency was found; 3 a node or Region could not be read.`,
+Exit codes: 1 an inconsistency was found; 3 an event log could not be checked.`,
 		Example: `  meridian verify -o json | jq -e .ok
   meridian verify --invariants --follow`,
 		Args: exactly(0),
@@ -53,12 +53,7 @@ Exit codes: 1 an inconsistency was found; 3 a node or Region could not be read.`
 				return a.checkInvariants(ctx, c.NewInspection(), follow)
 			}
 			a.outliveReaders() // only this mode has temporary files, and --follow must end with its reader
-			v, err := c.Verify(ctx)
-			err = errors.Join(a.show(v, v.Text()), err)
-			if err == nil && !v.OK {
-				err = errReported
-			}
-			return err
+			return a.showVerification(c.Verify(ctx))
 		}),
 	})
 	cmd.Flags().BoolVar(&invariants, "invariants", false,
@@ -66,6 +61,21 @@ Exit codes: 1 an inconsistency was found; 3 a node or Region could not be read.`
 	cmd.Flags().BoolVarP(&follow, "follow", "f", false,
 		"with --invariants, keep checking and print violations as they are found")
 	return cmd
+}
+
+// showVerification prints the result of [client.Client.Verify]. It fails unless every node's event log was checked,
+// and is right.
+func (a *app) showVerification(v view.Verification, err error) error {
+	switch {
+	case err != nil:
+	case !v.OK:
+		err = errReported
+	case v.EventLogUnchecked:
+		v.OK = false
+		err = fmt.Errorf("%w: the event log of a node was not checked: verify again when all nodes run and have "+
+			"caught up", operate.ErrUnknown)
+	}
+	return errors.Join(a.show(v, v.Text()), err)
 }
 
 // checkInvariants checks the Regions' event logs against the replication invariants, once or, with

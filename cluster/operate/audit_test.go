@@ -152,6 +152,9 @@ func wantVerification(t *testing.T, c *bubbletest.Cluster, ok bool, want string)
 	if err != nil || v.OK != ok || !strings.Contains(v.Text(), want) {
 		t.Errorf("Verify: ok %t, %v; want %t and %q in\n%s", v.OK, err, ok, want, v.Text())
 	}
+	if want := strings.Contains(v.Text(), "NOT CHECKED: event log of"); v.EventLogUnchecked != want {
+		t.Errorf("EventLogUnchecked = %t, want %t for\n%s", v.EventLogUnchecked, want, v.Text())
+	}
 }
 
 // The coordinator host has only the part of a remote node's log that it downloaded.

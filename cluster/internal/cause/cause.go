@@ -15,6 +15,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/internal/client"
 	"github.com/meridian-kms/meridian/cluster/internal/cloudtrail"
 	"github.com/meridian-kms/meridian/cluster/internal/faults/rules"
+	"github.com/meridian-kms/meridian/keyengine"
 	"github.com/meridian-kms/meridian/keyengine/identity"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
@@ -23,6 +24,8 @@ import (
 type Explanation struct {
 	Cause string `json:"cause,omitempty"`
 	Next  string `json:"next,omitempty"` // the step that avoids the failure
+
+	named []any // the arguments of Next's format; the step needs each Region among them
 }
 
 func because(format string, args ...any) Explanation {
@@ -31,6 +34,7 @@ func because(format string, args ...any) Explanation {
 
 func (e Explanation) then(format string, args ...any) Explanation {
 	e.Next = fmt.Sprintf(format, args...)
+	e.named = args
 	return e
 }
 
@@ -40,11 +44,26 @@ func (e Explanation) and(sentence string) Explanation {
 	return e
 }
 
+// Sources are the parts of a cluster that an explanation reads.
+type Sources struct {
+	Client *client.Client
+	Doctor Doctor
+	Rules  []rules.Rule // the gateway's fault rules
+}
+
+// A Doctor knows what `meridian doctor` reports after a recovery.
+type Doctor interface {
+	ReturnedKeyAdvice(context.Context) []string
+	LostPolicy(ctx context.Context, region string, key keyengine.Ref) bool
+}
+
 // failure is a request that failed, with the cluster that served it.
 type failure struct {
 	rules.Call
 	cluster *client.Client
+	doctor  Doctor
 	record  *cloudtrail.Record // zero if the request has none
+	health  health
 }
 
 // explainer explains one kind of error.
@@ -151,19 +170,28 @@ const lookupTimeout = 5 * time.Second
 
 // Of explains the outcome of a request. record is its audit record, or nil. The result is empty for a request that
 // succeeded without an injected fault.
-func Of(ctx context.Context, c *client.Client, call rules.Call, record *cloudtrail.Record) Explanation {
-	f := &failure{Call: call, cluster: c, record: record}
+func Of(ctx context.Context, s Sources, call rules.Call, record *cloudtrail.Record) Explanation {
+	f := &failure{Call: call, cluster: s.Client, doctor: s.Doctor, record: record}
 	if record == nil {
 		f.record = new(cloudtrail.Record)
 	}
-	onlyDelayed := call.Injected == rules.Latency && call.Error != ""
+	if !call.Failed() {
+		return f.explain(ctx)
+	}
+	f.health = f.checkHealth(ctx, s.Rules)
+	return f.health.precede(f.explain(ctx))
+}
+
+// explain returns the request's own cause and step, regardless of the cluster's health.
+func (f *failure) explain(ctx context.Context) Explanation {
+	onlyDelayed := f.Injected == rules.Latency && f.Error != ""
 	switch {
-	case call.Injected != "" && !onlyDelayed:
+	case f.Injected != "" && !onlyDelayed:
 		return f.injected()
-	case call.Error == "" && call.Failed():
+	case f.Error == "" && f.Failed():
 		return f.unavailable(ctx)
 	}
-	explain, ok := explainers[call.Error]
+	explain, ok := explainers[f.Error]
 	if !ok {
 		return Explanation{}
 	}

@@ -14,7 +14,6 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/arn"
 	"github.com/meridian-kms/meridian/keyengine/keyspec"
 	"github.com/meridian-kms/meridian/region/adminapi"
-	"github.com/meridian-kms/meridian/region/api/audit"
 )
 
 // This file explains why a ciphertext or a signature was rejected.
@@ -38,7 +37,11 @@ func (f *failure) invalidCiphertext(ctx context.Context) Explanation {
 	algorithm := cmp.Or(f.parameter("encryptionAlgorithm", "sourceEncryptionAlgorithm"), keyspec.SymmetricDefault)
 	blob := f.Ciphertext
 	switch {
-	case algorithm != keyspec.SymmetricDefault, f.Operation == "Decapsulate":
+	case f.Operation == "Decapsulate": // ML-KEM turns any other ciphertext into a wrong secret, without an error
+		return because("The ciphertext's length does not fit the key's KeySpec. It was truncated, is still encoded, " +
+			"or was made with a key of another KeySpec.").
+			then("Pass the exact bytes of the SharedSecretCiphertextBlob that Encapsulate returned for this key.")
+	case algorithm != keyspec.SymmetricDefault:
 		return because("An asymmetric ciphertext names neither its key nor its algorithm. This one was made with " +
 			"another key or algorithm than the request names, or it was altered or is still encoded.").
 			then("Pass the ciphertext's exact bytes, with the key and the algorithm that made it.")
@@ -104,16 +107,24 @@ func (f *failure) wrongContext(ctx context.Context, s *adminapi.KeyState) Explan
 			"If it is the same, check how the ciphertext was stored.", f.sourceField("EncryptionContext"))
 }
 
+// encryptions lists the operations that return a symmetric ciphertext. It is read-only.
+var encryptions = []string{
+	"Encrypt", "ReEncrypt", "GenerateDataKey", "GenerateDataKeyWithoutPlaintext",
+	"GenerateDataKeyPair", "GenerateDataKeyPairWithoutPlaintext",
+}
+
+// resultIsOf reports whether a request made its result with a key. ReEncrypt lists its destination last.
+func resultIsOf(r *cloudtrail.Record, keyID string) bool {
+	return len(r.Resources) > 0 && strings.HasSuffix(r.Resources[len(r.Resources)-1].ARN, ":key/"+keyID)
+}
+
 // earlierContexts returns a sentence with the latest distinct contexts of a key's encryptions, or "".
 func (f *failure) earlierContexts(ctx context.Context, keyID string) string {
 	const limit = 3
 	var contexts []string
-	for _, r := range f.earlier(ctx, keyID, func(r *audit.Record) bool {
-		return strings.HasSuffix(r.Event.Name, "Encrypt") || strings.HasPrefix(r.Event.Name, "GenerateDataKey")
-	}) {
-		leftKey := r.EventName == "ReEncrypt" && !strings.HasSuffix(r.Resources[len(r.Resources)-1].ARN, keyID)
+	for _, r := range f.earlier(ctx, ":key/"+keyID+`"`, encryptions...) {
 		text := contextOf(r, "encryptionContext", "destinationEncryptionContext")
-		if leftKey || slices.Contains(contexts, text) {
+		if !resultIsOf(r, keyID) || slices.Contains(contexts, text) {
 			continue
 		}
 		if len(contexts) == limit {
@@ -165,10 +176,9 @@ func (f *failure) incorrectKey(ctx context.Context) Explanation {
 
 // aliasUpdate returns a space and a sentence about an alias's latest UpdateAlias, or "".
 func (f *failure) aliasUpdate(ctx context.Context, alias string) string {
-	for _, r := range f.earlier(ctx, "", func(r *audit.Record) bool {
-		return r.Event.Name == "UpdateAlias" && r.Event.Region == f.Region
-	}) {
-		if r.Parameters()["aliasName"] == alias && r.UserIdentity.AccountID == f.record.UserIdentity.AccountID {
+	for _, r := range f.earlier(ctx, alias, "UpdateAlias") {
+		isLocal := r.AWSRegion == f.Region && r.UserIdentity.AccountID == f.record.UserIdentity.AccountID
+		if isLocal && r.Parameters()["aliasName"] == alias {
 			return " It was changed by " + cite(r) + "."
 		}
 	}
@@ -179,8 +189,7 @@ func (f *failure) invalidSignature(ctx context.Context) Explanation {
 	e := because("The signature was made for another message, or with another key, SigningAlgorithm or MessageType, "+
 		"or it was altered or is still encoded. The request had %s.", signing(f.record))
 	if _, s := f.usedKey(ctx); s != nil {
-		signs := f.earlier(ctx, s.KeyID, func(r *audit.Record) bool { return r.Event.Name == "Sign" })
-		if len(signs) > 0 {
+		if signs := f.earlier(ctx, ":key/"+s.KeyID+`"`, "Sign"); len(signs) > 0 {
 			e = e.and("The key's latest Sign had " + signing(signs[0]) + ".")
 		}
 	}

@@ -13,7 +13,6 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/arn"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 	"github.com/meridian-kms/meridian/region/adminapi"
-	"github.com/meridian-kms/meridian/region/api/audit"
 )
 
 // This file reads what the cluster held when a request failed.
@@ -137,23 +136,16 @@ func (f *failure) origin(ctx context.Context, s *adminapi.KeyState) string {
 	return fmt.Sprintf("That began at %s, with the event %s.", last.Time, last.Type)
 }
 
-// earlier returns the audit records of the latest successful requests that match, up to the time of the failure and
-// newest first. An empty keyID selects all keys. The audit log may have dropped older records, so an empty result
-// proves nothing.
-func (f *failure) earlier(ctx context.Context, keyID string, matches func(*audit.Record) bool) []*cloudtrail.Record {
-	const limit = 1000
-	var lines []string
-	// After an error, the records that were read still help.
-	_ = f.cluster.Audit(ctx, client.AuditQuery{Key: keyID}, func(r *audit.Record) error {
-		if r.Event.ErrorCode == "" && r.Event.Meridian.TimeMillis <= f.record.Meridian.TimeMillis && matches(r) {
-			lines = append(lines[max(0, len(lines)-limit+1):], r.Line)
+// earlier returns the audit records of the latest successful requests for the operations that mention a text, up to
+// the time of the failure and newest first. Older records may be missing, so an empty result proves nothing.
+func (f *failure) earlier(ctx context.Context, text string, operations ...string) (records []*cloudtrail.Record) {
+	found, _ := f.cluster.SearchAudit(ctx, nil, client.Mentions(text, operations...))
+	for _, r := range found {
+		succeededBefore := r.Event.ErrorCode == "" && r.Event.Meridian.TimeMillis <= f.record.Meridian.TimeMillis
+		if !succeededBefore || !slices.Contains(operations, r.Event.Name) {
+			continue
 		}
-		return nil
-	})
-
-	var records []*cloudtrail.Record
-	for _, line := range slices.Backward(lines) {
-		if record, err := cloudtrail.Parse(line); err == nil {
+		if record, err := cloudtrail.Parse(r.Line); err == nil {
 			records = append(records, record)
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/meridian-kms/meridian/keyengine"
 	"github.com/meridian-kms/meridian/keyengine/arn"
 	"github.com/meridian-kms/meridian/keyengine/keyspec"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
@@ -26,6 +27,11 @@ func (f *failure) wrongState(ctx context.Context) Explanation {
 	}
 
 	e := because("Key %s was %s in %s.", s.KeyID, s.Own.State, s.Region).and(f.origin(ctx, s))
+	ref := keyengine.Ref{Account: s.Shared.Account, KeyID: s.KeyID}
+	if s.Own.State != "Enabled" && f.doctor.LostPolicy(ctx, s.Region, ref) {
+		return e.and("It has returned from another Region with the default policy, which admits the whole account.").
+			then("Do not make it usable before it has its own policy.")
+	}
 	if f.Operation == "CancelKeyDeletion" {
 		return e.then("Cancel a deletion in the Region where it was scheduled. Each replica has its own state.")
 	}
@@ -213,7 +219,8 @@ func (f *failure) denied(ctx context.Context) Explanation {
 			e = e.and("The ciphertext names the key " + f.Ciphertext.Key.KeyID + ".")
 		}
 		missing := f.missing(ctx, d.Resource)
-		return e.and(missing.Cause).then("%s", missing.Next)
+		missing.Cause = e.and(missing.Cause).Cause
+		return missing
 	}
 
 	if err != nil || d.Check != kmsapi.CheckKey {

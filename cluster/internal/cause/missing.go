@@ -10,7 +10,6 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/awsregion"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 	"github.com/meridian-kms/meridian/region/adminapi"
-	"github.com/meridian-kms/meridian/region/api/audit"
 )
 
 // This file explains why a Region did not find a key or an alias.
@@ -106,7 +105,13 @@ func (f *failure) foreignARN(ctx context.Context, name arn.Name) Explanation {
 	regions, _ := f.cluster.RegionsWith(ctx, name.Account, name.ID)
 	switch {
 	case slices.Contains(primaryOperations, f.Operation):
-		return e.then("Send %s to the primary's Region, with the primary's ID or ARN.", f.Operation)
+		primary := name.Region
+		if k := f.pastKey(ctx, name.Account, name.ID); len(k.states) > 0 {
+			primary = k.latest().Primary
+		}
+		return e.then("Send %s to the primary's Region, %s, with the key's ID or its ARN there.", f.Operation, primary)
+	case slices.Contains(regions, f.Region) && f.health.isDown(name.Region):
+		return e.then("Pass %s.", local)
 	case slices.Contains(regions, f.Region):
 		return e.then("Pass %s, or send the request to %s.", local, name.Region)
 	case strings.HasPrefix(name.ID, "mrk-"):
@@ -130,9 +135,7 @@ func (f *failure) missingAlias(ctx context.Context, alias arn.Name) Explanation 
 	}
 
 	var others []string // accounts
-	for _, r := range f.earlier(ctx, "", func(r *audit.Record) bool {
-		return r.Event.Name == "CreateAlias" || r.Event.Name == "DeleteAlias"
-	}) {
+	for _, r := range f.earlier(ctx, alias.ID, "CreateAlias", "DeleteAlias") {
 		account := r.UserIdentity.AccountID
 		switch {
 		case r.Parameters()["aliasName"] != alias.ID || r.AWSRegion != f.Region:
@@ -157,8 +160,11 @@ func (f *failure) missingAlias(ctx context.Context, alias arn.Name) Explanation 
 				then("Use the credentials of account %s, or pass %s if its key policy allows you.", others[0], full)
 		}
 	}
-	return because("Account %s has no %s in any Region%s.", alias.Account, alias.ID, except(silent)).
-		then("Check the spelling with ListAliases, or call CreateAlias. " + keepKeys)
+	e := because("Account %s has no %s in any Region%s.", alias.Account, alias.ID, except(silent))
+	if len(silent) > 0 || len(f.health.recovered) > 0 {
+		return e.and("Aliases are not replicated.").then("Call CreateAlias in %s, unless the name is mistyped.", f.Region)
+	}
+	return e.then("Check the spelling with ListAliases, or call CreateAlias. " + keepKeys)
 }
 
 const keepKeys = "A reset, or the restart of a server without --data, deletes all keys and aliases."
@@ -176,6 +182,9 @@ func (f *failure) missingKey(ctx context.Context, account, id string) Explanatio
 		e := because("Key %s had been deleted in %s.", id, f.Region).and(f.origin(ctx, local))
 		if len(regions) > 0 {
 			return e.then("Use the key in %s, or call ReplicateKey again.", strings.Join(regions, ", "))
+		}
+		if len(k.silent) > 0 && local.Shared.MultiRegion {
+			return e.and("It may still exist in " + strings.Join(k.silent, ", ") + ".")
 		}
 		return e.then("Create a new key. Nothing can decrypt the ciphertexts of a deleted one.")
 	case len(regions) == 0:
@@ -228,8 +237,16 @@ func (f *failure) unknownKey(ctx context.Context, account, id string, silent []s
 			id, owner.Account, account).
 			then("Use the credentials of account %s, or pass %s if its key policy allows you.", owner.Account, owner)
 	}
-	return because("Account %s had no key %s in any Region%s. It is another server's, is mistyped, or is gone.",
-		account, id, except(silent)).
+
+	e := because("Account %s had no key %s in any Region%s.", account, id, except(silent))
+	switch {
+	case len(silent) > 0:
+		return e.and("It may be there, without a replica in " + f.Region + ".")
+	case len(f.health.recovered) > 0:
+		return e.and("The recovery has lost it, unless it is another server's or is mistyped.").
+			then("Only a backup that has the key can bring it back: see docs/backup.md.")
+	}
+	return e.and("It is another server's, is mistyped, or is gone.").
 		then("Compare it with `meridian keys`. " + keepKeys + " A seed file gives keys fixed IDs.")
 }
 
@@ -242,5 +259,5 @@ func except(silent []string) string {
 
 func unreadable(regions []string) Explanation {
 	return because("The cause is unknown, because the keys of %s cannot be read for that time.",
-		strings.Join(regions, ", ")).then("Run `meridian status`.")
+		strings.Join(regions, ", ")).then("Repeat the request, and explain that.")
 }

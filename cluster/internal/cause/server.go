@@ -4,9 +4,12 @@ import (
 	"cmp"
 	"context"
 	"strings"
+	"time"
 
+	"github.com/meridian-kms/meridian/cluster/internal/faults/faultlog"
 	"github.com/meridian-kms/meridian/cluster/internal/faults/rules"
 	"github.com/meridian-kms/meridian/region/api/sigv4"
+	"github.com/meridian-kms/meridian/region/layout"
 )
 
 // This file explains the failures that do not depend on a key: faults, outages and authentication.
@@ -25,6 +28,8 @@ var effects = map[rules.Effect]string{
 func (f *failure) injected() Explanation {
 	effect := effects[f.Injected]
 	switch {
+	case f.Injected == rules.Outage && f.health.isDown(f.Region): // removing the rule would not bring it back
+		return because("Fault rule %s (%s) %s.", f.Rule, f.Injected, effect)
 	case f.Rule != "":
 		return because("Fault rule %s (%s) %s.", f.Rule, f.Injected, effect).
 			then("Make the client handle this, or remove the rule with `meridian rule remove %s`.", f.Rule)
@@ -36,22 +41,38 @@ func (f *failure) injected() Explanation {
 }
 
 // unavailable explains a server error, or a request that got no response.
-func (f *failure) unavailable(ctx context.Context) Explanation {
+func (f *failure) unavailable(context.Context) Explanation {
 	e := because("No fault rule failed the request. The Region was stopped, had no leader, was partitioned or " +
 		"was overloaded, unless the message names another cause.")
-	if f.Error == "" {
+	if faults := f.faultsInRegion(); len(faults) > 0 {
+		e = because("The request met these faults: %s.", strings.Join(faults, "; "))
+	} else if f.Error == "" {
 		e = because("The connection ended before the response: the client gave up, or the server stopped.")
 	}
 
-	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
-	defer cancel()
-	if region, err := f.cluster.Region(f.Region); err == nil {
-		if _, err := f.cluster.Leader(ctx, region); err != nil {
-			e = e.and("No leader of " + f.Region + " responds now.")
+	const checkWrite = "A write may have taken effect, so check before you repeat it."
+	if f.health.isDown(f.Region) {
+		return e.then(checkWrite)
+	}
+	return e.then("Run `meridian status`, whose last line is the next step. " + checkWrite)
+}
+
+// faultsInRegion describes the faults that stopped or separated nodes of the request's Region while it was served.
+func (f *failure) faultsInRegion() (texts []string) {
+	if f.Seq == 0 { // the audit log has Region time, and the fault log the system's
+		return nil
+	}
+	history, _ := faultlog.Open(f.cluster.Dir, nil).Read() // an unreadable log has no entries
+	entries := history.Since(f.Time).Entries
+	end := f.Time.Add(time.Duration(f.LatencyMs * float64(time.Millisecond)))
+	for i, e := range entries {
+		stopsNode := e.Kind == faultlog.Stopped || e.Kind == faultlog.Paused || e.Kind == faultlog.Recover
+		inRegion := layout.RegionOf(e.A) == f.Region && (stopsNode || layout.RegionOf(e.B) == f.Region)
+		if inRegion && !e.Begin.After(end) && !faultlog.PartOfRegionFault(entries, i) {
+			texts = append(texts, e.Text)
 		}
 	}
-	return e.then("Run `meridian status`, whose last line is the next step. " +
-		"A write may have taken effect, so check before you repeat it.")
+	return texts
 }
 
 const useEnv = "`meridian env` prints credentials that work."

@@ -19,16 +19,18 @@ import (
 type AuditQuery struct {
 	Regions []string // empty means all Regions
 	Key     string   // key ID or ARN; empty means all keys
+	Request string   // request ID; empty means all requests
 	Failed  bool     // select only failed requests
 	Follow  bool     // keep streaming new records
 }
 
 // mention returns a text that the line of every matching record contains.
 func (q AuditQuery) mention() string {
-	if q.Key == "" && q.Failed {
+	text := cmp.Or(q.Request, q.Key)
+	if text == "" && q.Failed {
 		return `"errorCode"`
 	}
-	return q.Key
+	return text
 }
 
 // Audit passes the matching audit log records of all nodes to show, merged by time. It reads the
@@ -82,7 +84,7 @@ func (c *Client) mergeAuditLogs(ctx context.Context, q AuditQuery, show func(*au
 			gaps.observe(r)
 		}
 		matches := (q.Key == "" || r.About(q.Key)) && (!q.Failed || r.Event.ErrorCode != "")
-		if !matches {
+		if !matches || (q.Request != "" && r.Event.RequestID != q.Request) {
 			return nil
 		}
 		if !isNew(r) {

@@ -26,6 +26,7 @@ func (c *Client) Profile(ctx context.Context, node, kind string, duration time.D
 	if err := noderole.CheckSingle(node); err != nil {
 		return fmt.Errorf("%w: %w", ErrUsage, err)
 	}
+	c.AwaitElections(ctx, node)
 	names, err := c.Resolve(ctx, node)
 	if err != nil {
 		return err

@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/meridian-kms/meridian/cluster/internal/errkind"
+	"github.com/meridian-kms/meridian/cluster/internal/faults/linkfault"
 	"github.com/meridian-kms/meridian/cluster/internal/faults/noderole"
 	"github.com/meridian-kms/meridian/cluster/internal/process"
 	"github.com/meridian-kms/meridian/internal/wake"
@@ -53,6 +54,39 @@ func (c *Client) Resolve(ctx context.Context, target string) ([]string, error) {
 		return nil, err
 	}
 	return []string{target}, nil
+}
+
+// AwaitElections waits until each Region in which targets name a role has a leader. It does not wait for a Region that
+// cannot elect one, and gives up after ten election timeouts. Resolving the role then reports the missing leader.
+func (c *Client) AwaitElections(ctx context.Context, targets ...string) {
+	const poll = 20 * time.Millisecond
+	ctx, cancel := context.WithTimeout(ctx, 10*c.File.ElectionTimeout())
+	defer cancel()
+	for _, target := range targets {
+		r, ok := c.File.Region(layout.RegionOf(target))
+		if !ok || noderole.Of(target) == "" {
+			continue
+		}
+		for ctx.Err() == nil && c.isElecting(ctx, r) {
+			wake.Sleep(ctx, poll)
+		}
+	}
+}
+
+// isElecting reports whether a Region has no leader, but a majority of voters that can reach each other.
+func (c *Client) isElecting(ctx context.Context, r *layout.Region) bool {
+	statuses := c.Statuses(ctx, r)
+	if leader, _ := LeaderOf(statuses); leader != "" {
+		return false
+	}
+	var running []string
+	for _, n := range r.Voters() {
+		if status, responded := statuses[n.Name]; responded && !status.Paused {
+			running = append(running, n.Name)
+		}
+	}
+	faults, _ := c.Faults() // without them, the wait only lasts longer
+	return len(linkfault.Faults(faults).Electable(running, len(r.Voters()))) > 0
 }
 
 func (c *Client) roleFacts(ctx context.Context, r *layout.Region) noderole.Facts {

@@ -57,8 +57,8 @@ func (c *verifier) verify(ctx context.Context) (view.Verification, error) {
 	signed := c.loadSignedHeads() // load the heads first, so that none is newer than the state verified below
 	nodes := []view.NodeVerification{}
 	logs := map[string]*divergence.Node{}
-	unread := map[string]string{} // error messages by node
-	var unchecked []string
+	unread := map[string]string{}         // error messages by node
+	var unchecked, holes []string         // of the nodes' event logs, and of their audit logs
 	for _, name := range c.File.Nodes() { // sequentially, because each replay may hold a node's whole state in memory
 		if ctx.Err() != nil {
 			unread[name] = fmt.Sprintf("%s and the remaining nodes were not verified: %v", name, ctx.Err())
@@ -97,7 +97,8 @@ func (c *verifier) verify(ctx context.Context) (view.Verification, error) {
 		if c.data[name] != dataBad {
 			c.data[name] = dataGood // unless compareLogs finds otherwise
 		}
-		unchecked = slices.Concat(unchecked, uncompared, lost)
+		unchecked = append(unchecked, uncompared...)
+		holes = append(holes, lost...)
 	}
 	c.noteHaltedKeys(ctx)
 	// Some problems concern no current node: a forked or truncated event log, or a removed node's audit log.
@@ -124,7 +125,8 @@ func (c *verifier) verify(ctx context.Context) (view.Verification, error) {
 	v := view.Verification{Nodes: nodes, Histories: regionProblems}
 	v.OK = len(regionProblems) == 0 && !slices.ContainsFunc(nodes, failed)
 	_, recoveredForks := signed.forks()
-	v.Unchecked = slices.Concat(unchecked, former.unchecked, recoveredForks)
+	v.Unchecked = slices.Concat(unchecked, holes, former.unchecked, recoveredForks)
+	v.EventLogUnchecked = len(unchecked) > 0
 	if len(unread) > 0 {
 		v.OK = false
 		return v, fmt.Errorf("%w: %s", ErrUnknown, c.joinInNodeOrder(unread))

@@ -17,6 +17,8 @@ type Verification struct {
 	// Unchecked lists the logs, or parts of them, that could not be compared with a signed log head or with
 	// another node, and the records that a power loss destroyed or a recovery gave up. OK does not cover them.
 	Unchecked []string `json:"unchecked,omitempty"`
+	// EventLogUnchecked means that Unchecked has the event log of a current node.
+	EventLogUnchecked bool `json:"-"`
 }
 
 // NodeVerification is the result of verifying one node.

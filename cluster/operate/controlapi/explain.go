@@ -16,7 +16,6 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 	"github.com/meridian-kms/meridian/region"
 	"github.com/meridian-kms/meridian/region/adminapi"
-	"github.com/meridian-kms/meridian/region/api/audit"
 )
 
 // ExplainedRequest is a request that the server has seen, with the reasons for its outcome.
@@ -53,7 +52,11 @@ func (s *Server) explainRequest(r request, _ none) (json.RawMessage, error) {
 	case call.Message == "": // otherwise the gateway or authentication rejected it, so no policy was evaluated
 		x.Caveat = "the request has no audit record"
 	}
-	x.Explanation = cause.Of(r.Context(), in.Client, x.Request, record)
+	sources := cause.Sources{Client: in.Client, Doctor: r.cluster}
+	if s.gateway != nil {
+		sources.Rules = s.gateway.Rules().List()
+	}
+	x.Explanation = cause.Of(r.Context(), sources, x.Request, record)
 	return asJSON(x, nil)
 }
 
@@ -96,23 +99,19 @@ func awaitRecord(ctx context.Context, in *inspection, call rules.Call) (*cloudtr
 
 // findRecord is like findCall for the audit log, which has only request IDs. It returns nil if it finds no record.
 func findRecord(ctx context.Context, in *inspection, id string) (*cloudtrail.Record, error) {
-	var line string
-	err := in.Audit(ctx, client.AuditQuery{Regions: in.regions}, func(r *audit.Record) error {
+	records, err := in.SearchAudit(ctx, in.regions, client.Mentions(cmp.Or(id, `"errorCode"`)))
+	for _, r := range records {
 		e := &r.Event
 		// The key's owner and another Region can have records with the same ID.
 		isCopy := e.Identity.Type == "AWSAccount" || e.Identity.InvokedBy == "kms.amazonaws.com"
 		isNamed := id != "" && e.RequestID == id && !isCopy
 		failed := rules.Call{Error: e.ErrorCode}.Failed()
-		mayBeLatest := id == "" && failed && e.UserAgent != adminapi.OperatorAgent && e.Identity.Type != "AWSAccount"
-		if isNamed || mayBeLatest {
-			line = r.Line
+		isLatest := id == "" && failed && e.UserAgent != adminapi.OperatorAgent && e.Identity.Type != "AWSAccount"
+		if isNamed || isLatest {
+			return cloudtrail.Parse(r.Line)
 		}
-		return nil
-	})
-	if err := cmp.Or(err, ctx.Err()); err != nil || line == "" {
-		return nil, err
 	}
-	return cloudtrail.Parse(line)
+	return nil, err
 }
 
 // explainRecord repeats the check that a request failed or, if its record names none, that of its first permission.

@@ -117,6 +117,7 @@ func (s *Server) expand(r request, a, b string) (request, faultspec.Expansion, e
 	if err != nil {
 		return r, faultspec.Expansion{}, err
 	}
+	r.cluster.Client().AwaitElections(r.Context(), faultspec.Members(a, b)...)
 	ends, err := faultspec.Expand(r.Context(), a, b, r.cluster.Client().Resolve)
 	if _, ok := errors.AsType[faultspec.EndsError](err); ok {
 		err = invalid("%v", err)

@@ -3,6 +3,7 @@ package controlapi
 import (
 	"context"
 	"slices"
+	"strings"
 
 	"github.com/meridian-kms/meridian/cluster/internal/faults/noderole"
 	"github.com/meridian-kms/meridian/cluster/internal/faults/rules"
@@ -14,7 +15,7 @@ import (
 )
 
 // Nodes names nodes. A request may also name a Region for all of its nodes, or a role: us-east-1/leader,
-// us-east-1/follower or us-east-1/majority. Start and resume reject the last two.
+// us-east-1/follower or us-east-1/majority. Start and resume reject a role.
 type Nodes struct {
 	Nodes []string `json:"nodes"`
 }
@@ -73,6 +74,7 @@ func nodeStates(r request, region *layout.Region) map[string][]string {
 
 // resolveNodes expands Regions and roles to distinct node names.
 func resolveNodes(r request, targets []string) (names []string, err error) {
+	r.cluster.Client().AwaitElections(r.Context(), targets...)
 	for _, target := range targets {
 		nodes, err := r.cluster.Client().Resolve(r.Context(), target)
 		if err != nil {
@@ -83,6 +85,30 @@ func resolveNodes(r request, targets []string) (names []string, err error) {
 	return names, nil
 }
 
+// checkRepairsNoRole rejects a role as the target of start or resume, and names the nodes that need the command.
+func checkRepairsNoRole(r request, command string, targets []string) error {
+	if command != "start" && command != "resume" {
+		return nil
+	}
+	for _, target := range targets {
+		region, ok := r.cluster.Client().File.Region(layout.RegionOf(target))
+		if !ok || noderole.Of(target) == "" {
+			continue
+		}
+		states := nodeStates(r, region)
+		down := states[view.Paused]
+		if command == "start" {
+			down = append(states[view.Stopped], down...)
+		}
+		step := "write " + region.Name + " for all of its nodes"
+		if len(down) > 0 {
+			step = "name the nodes that are down (" + strings.Join(down, " ") + "), or " + step
+		}
+		return invalid("%s cannot take %s, because a role moves on when its node is down: %s", command, target, step)
+	}
+	return nil
+}
+
 // onNodes returns a handler that applies do to the nodes in the request, and returns their names.
 func (s *Server) onNodes(
 	command string, mode lifecycle.Mode, do func(request, []string) error,
@@ -90,6 +116,9 @@ func (s *Server) onNodes(
 	return owned(s, mode, func(r request, in Nodes) (Nodes, error) {
 		if len(in.Nodes) == 0 {
 			return in, invalid("nodes must list at least one node or Region, such as us-east-1/1 or us-east-1")
+		}
+		if err := checkRepairsNoRole(r, command, in.Nodes); err != nil {
+			return in, err
 		}
 		if err := noderole.CheckCommand(command, in.Nodes...); err != nil {
 			return in, invalid("%v", err)

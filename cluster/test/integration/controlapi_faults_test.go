@@ -176,7 +176,7 @@ func TestStatusOfImpossibleRequests(t *testing.T) {
 	a.want("POST /nodes/kill", `{"nodes": ["us-east-1"]}`, 200, "")
 	a.want("POST /nodes/pause", `{"nodes": ["us-east-1"]}`, 409, "not running")
 	a.want("POST /nodes/resume", `{"nodes": ["us-east-1"]}`, 409, "not running")
-	a.want("POST /nodes/start", `{"nodes": ["us-east-1/leader"]}`, 409, "no leader")
+	a.want("POST /nodes/start", `{"nodes": ["us-east-1/leader"]}`, 400, "(us-east-1/1)")
 	a.want("POST /explain", `{"action": "kms:CreateKey", "principal": "arn:aws:iam::000000000000:root"}`, 409, "no node")
 	a.want("POST /clock/advance", `{"by": "1h"}`, 409, "no Region responds")
 }

@@ -36,6 +36,7 @@ func (c *Call) FailAgain(callerARN string) (Rule, bool) {
 			return Rule{}, false
 		}
 		r.Key = key
+		r.SourceOnly = c.Operation == "ReEncrypt"
 	}
 	if strings.HasPrefix(r.Key, "alias/") { // other accounts have aliases of the same name
 		r.Key = strings.Join([]string{"arn", arn.PartitionOf(c.Region), "kms", c.Region, c.Account, key}, ":")

@@ -100,7 +100,7 @@ func TestFailAgainForEveryOperation(t *testing.T) {
 				if !ruleHits(t, rule, same) {
 					t.Errorf("%s by %s: the rule %v misses the same request", op.Name, name, rule)
 				}
-				for _, keys := range [][2]string{{keyB, keyC}, {keyC, keyB}} {
+				for _, keys := range [][2]string{{keyB, keyC}, {keyC, keyB}, {keyC, keyA}} {
 					other := alicesRequest(op.Name, inputOn(op, keys[0], keys[1], spell))
 					if takesKey(op) && ruleHits(t, rule, other) {
 						t.Errorf("%s by %s: the rule %v hits %s", op.Name, name, rule, other.Body)

@@ -55,6 +55,8 @@ func readRule(r *strictyaml.Reader, n *yaml.Node) (rule Rule) {
 		"message":   r.Text(&rule.Message),
 		"after":     r.Text(&rule.After),
 		"mode":      r.Text(&rule.Mode),
+
+		"sourceOnly": r.Bool(&rule.SourceOnly),
 		"probability": func(n *yaml.Node) {
 			p, err := strconv.ParseFloat(n.Value, 64)
 			if err != nil || p == 0 {

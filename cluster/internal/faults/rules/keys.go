@@ -17,6 +17,7 @@ import (
 type keyRef struct {
 	name            string // a key ID, or an alias name with its "alias/" prefix
 	region, account string // empty unless given
+	isDestination   bool   // of a ReEncrypt
 }
 
 func parseKey(s string) keyRef {
@@ -99,9 +100,12 @@ func (f *Fields) byName(name []byte) *[]byte {
 // keys returns the keys and aliases that the request names, including the key in the header of a
 // symmetric ciphertext.
 func (f *Fields) keys() (keys []keyRef) {
-	for _, v := range [][]byte{f.KeyID, f.AliasName, f.targetKeyID, f.sourceKeyID, f.destinationKeyID} {
+	named := [][]byte{f.KeyID, f.AliasName, f.targetKeyID, f.sourceKeyID, f.destinationKeyID}
+	for i, v := range named {
 		if len(v) > 0 && len(v) <= maxText {
-			keys = append(keys, parseKey(string(v)))
+			key := parseKey(string(v))
+			key.isDestination = i == len(named)-1
+			keys = append(keys, key)
 		}
 	}
 	if key, ok := f.ciphertextKey(); ok {

@@ -31,6 +31,7 @@ type Call struct {
 	Region       string    `json:"region"`
 	Account      string    `json:"account"`             // empty if the caller is unknown
 	AccessKey    string    `json:"accessKey,omitempty"` // as sent, but masked if it may be a secret
+	Caller       string    `json:"caller,omitempty"`    // its principal's ARN, if the gateway looked it up for a rule
 	Operation    string    `json:"operation"`
 	KeyID        string    `json:"keyId"`                // as sent, or else as in the response; may be empty
 	ImpliedKey   string    `json:"impliedKey,omitempty"` // without keyId: of a failed request's ciphertext, or new
@@ -252,6 +253,7 @@ func (l *Log) append(req *Request, resp Response, start time.Time, held bool) (s
 	call := Call{
 		Time:       start,
 		Region:     req.Region,
+		Caller:     req.Caller,
 		Operation:  req.Operation,
 		Status:     resp.Status,
 		Message:    message,

@@ -71,7 +71,7 @@ func compare(states []adminapi.KeyState, compareMissing bool, heading func(*admi
 		var compared []string
 		for i := range states {
 			value := ""
-			hasKey := states[i].Known
+			hasKey := states[i].Known && (p.shared == nil || compareMissing || !isOutdatedTombstone(states, i))
 			if hasKey {
 				value = p.value(&states[i])
 			}
@@ -86,6 +86,15 @@ func compare(states []adminapi.KeyState, compareMissing bool, heading func(*admi
 		}
 	}
 	return c
+}
+
+// isOutdatedTombstone reports whether states[i] is of a deleted key, and another has a newer key record. A deleted
+// replica receives no updates, so its record need not agree.
+func isOutdatedTombstone(states []adminapi.KeyState, i int) bool {
+	isNewer := func(s adminapi.KeyState) bool {
+		return s.Known && timeline.Older(states[i].Shared.Version, s.Shared.Version)
+	}
+	return states[i].Own.State == "Deleted" && slices.ContainsFunc(states, isNewer)
 }
 
 // analyze compares the key's per-Region states. It lists the Regions that do not have the key in
@@ -200,10 +209,10 @@ func (c *Comparison) forText(r Row) Row {
 		if p.user == nil && p.sharedText == nil {
 			break
 		}
-		r.Values = make([]string, len(c.States))
+		r.Values = slices.Clone(r.Values)
 		for i := range c.States {
 			switch s := &c.States[i]; {
-			case !s.Known:
+			case r.Values[i] == "":
 			case p.sharedText != nil:
 				r.Values[i] = p.sharedText(s.Shared)
 			default:

@@ -145,3 +145,17 @@ func TestViolation(t *testing.T) {
 		}
 	}
 }
+
+func TestDeletedReplicaNeedNotAgree(t *testing.T) {
+	deleted := func(s *adminapi.KeyState) { s.Own.State = "Deleted" }
+	for _, primary := range []adminapi.KeyState{state("us-east-1", "1.3", rotated), state("us-east-1", "1.3", deleted)} {
+		c := CompareRegions([]adminapi.KeyState{primary, state("eu-west-1", "1.2", deleted)})
+		if n := c.Differing(Shared); n > 0 {
+			t.Errorf("%d shared properties differ:\n%s", n, c.Text(true))
+		}
+	}
+	past := ComparePast(state("eu-west-1", "1.2", nil), state("eu-west-1", "1.3", deleted))
+	if past.Differing(Shared) != 1 {
+		t.Errorf("the version does not differ between two points:\n%s", past.Text(true))
+	}
+}

@@ -33,6 +33,7 @@ type KeyRow struct {
 	Key     string     `json:"key"` // key ID
 	Account string     `json:"account"`
 	Spec    string     `json:"spec"`
+	Origin  string     `json:"origin"`
 	Primary string     `json:"primary"` // primary Region according to the newest key record
 	Differs bool       `json:"differs"` // at least one Region is out of date
 	Members []*KeyCell `json:"members"` // parallel to Keys.Regions; nil where the key does not exist
@@ -110,7 +111,7 @@ func (r *KeyRow) alias() string {
 // Region.
 func (f *keyFamily) row(regions, silent []string, lags KeyLags) (row KeyRow, exists bool) {
 	newest := f.newest(anyRegion).Shared
-	row = KeyRow{Key: f.key, Account: newest.Account, Spec: newest.Spec, Primary: newest.Primary}
+	row = KeyRow{Key: f.key, Account: newest.Account, Spec: newest.Spec, Origin: newest.Origin, Primary: newest.Primary}
 	for _, region := range regions {
 		var cell *KeyCell
 		s := f.at(region)

@@ -2,6 +2,7 @@ package console
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net/http"
 	"slices"
@@ -26,6 +27,7 @@ import (
 	"github.com/meridian-kms/meridian/region/api/audit"
 	"github.com/meridian-kms/meridian/region/layout"
 	"github.com/meridian-kms/meridian/region/peer/fault"
+	"github.com/meridian-kms/meridian/replication/relay"
 )
 
 // tryTimeout limits a KMS request that the user sends from the console.
@@ -132,12 +134,12 @@ func (lc *liveCluster) Try(ctx context.Context, t *page.Try) (*page.Exchange, er
 	return page.Send(request, http.DefaultClient.Do)
 }
 
-func (lc *liveCluster) Records(ctx context.Context, follow bool, show func(*audit.Record) error) error {
-	return withoutNotes(lc.Client).Audit(ctx, client.AuditQuery{Follow: follow}, show)
+func (lc *liveCluster) Records(ctx context.Context, request string, show func(*audit.Record) error) error {
+	return withoutNotes(lc.Client).Audit(ctx, client.AuditQuery{Request: request, Follow: request != ""}, show)
 }
 
 func (lc *liveCluster) Offers() ([]lesson.Offer, error) {
-	offers, err := lesson.Offers(lessonBackend{lc.World, lc})
+	offers, err := lesson.Offers(lessonBackend{World: lc.World, cluster: lc})
 	if err != nil {
 		return nil, err
 	}
@@ -159,15 +161,18 @@ func (lc *liveCluster) Stage(s *scenario.Scenario) (world.World, error) {
 		return nil, err
 	}
 	// The Raft lessons must get a request to a leader before it steps down.
-	if err := endSlowMotion(ctx, lc.cluster, nil); err != nil {
+	slow, err := endSlowMotion(ctx, lc.cluster, nil)
+	if err != nil {
 		return nil, fmt.Errorf("switch slow motion off: %w", err)
 	}
 	lc.console.logs.beginLesson(ctx, lc.Client)
-	return lessonBackend{lc.World, lc}, nil
+	lc.console.lesson.Store(lc.World)
+	return lessonBackend{World: lc.World, cluster: lc, slowRegions: slow}, nil
 }
 
 // checkStartOf returns an error if a node or a link is down that the scenario would wait for. Every scenario needs a
-// majority in each of its Regions. One about the nodes of a Region needs all of them, and their links.
+// majority in each of its Regions. One about the nodes of a Region needs all of them, and their links. None can converge
+// while a partition blocks the replication of the user's keys.
 func (lc *liveCluster) checkStartOf(ctx context.Context, s *scenario.Scenario) error {
 	needsAll := s.Nodes > 1
 	for _, region := range lc.File.Regions {
@@ -186,9 +191,13 @@ func (lc *liveCluster) checkStartOf(ctx context.Context, s *scenario.Scenario) e
 	}
 
 	faults, err := lc.Client.Faults()
+	lags, _ := lc.Lag(ctx)
 	for _, f := range faults {
 		isUsed := func(end string) bool { return slices.Contains(s.Regions, layout.RegionOf(end)) }
-		if needsAll && f.Kind == fault.Partition && isUsed(f.A) && isUsed(f.B) {
+		blocksKeys := slices.ContainsFunc(lags, func(l relay.Lag) bool {
+			return l.PendingKeys > 0 && partitioned([]fault.Rule{f}, l.From, l.To)
+		})
+		if blocksKeys || (needsAll && f.Kind == fault.Partition && isUsed(f.A) && isUsed(f.B)) {
 			const text = "%s and %s are partitioned, and the scenario needs the link. Run `meridian heal %s %s` first"
 			return fmt.Errorf(text, f.A, f.B, f.A, f.B)
 		}
@@ -199,7 +208,16 @@ func (lc *liveCluster) checkStartOf(ctx context.Context, s *scenario.Scenario) e
 // lessonBackend runs the console's lessons. Its errors address a reader, who cannot pass flags to a scenario.
 type lessonBackend struct {
 	*live.World
-	cluster *liveCluster
+	cluster     *liveCluster
+	slowRegions []string // those in which the lesson has switched slow motion off
+}
+
+// Close also switches slow motion back on.
+func (b lessonBackend) Close() error {
+	err := b.World.Close()
+	c := b.cluster.console
+	c.lesson.Store(nil)
+	return errors.Join(err, startSlowMotion(context.WithoutCancel(c.ctx), b.cluster.cluster, b.slowRegions))
 }
 
 // RegionTime lets the lesson note when it showed each page. It includes the lesson's own advances of the clock.

@@ -7,11 +7,13 @@ import (
 	"net/http"
 	"strings"
 	"sync"
+	"sync/atomic"
 
 	"github.com/meridian-kms/meridian/cluster/internal/faults/faultlog"
 	"github.com/meridian-kms/meridian/cluster/internal/process"
 	"github.com/meridian-kms/meridian/cluster/operate"
 	"github.com/meridian-kms/meridian/cluster/study/console/page"
+	"github.com/meridian-kms/meridian/cluster/study/scenario/live"
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
@@ -32,6 +34,7 @@ type console struct {
 	logs    logWatcher
 	callers callerCache
 	faults  *faultlog.Log
+	lesson  atomic.Pointer[live.World] // the backend of the lesson that is playing, or nil
 
 	startLag string // see storedLag; as of the gateway's start
 }

@@ -4,16 +4,32 @@ import (
 	"context"
 	"fmt"
 	"math"
+	"net/http"
 	"slices"
 	"time"
 
 	"github.com/meridian-kms/meridian/cluster/internal/faults/faultlog"
+	"github.com/meridian-kms/meridian/cluster/internal/faults/linkfault"
 	"github.com/meridian-kms/meridian/cluster/internal/view"
+	"github.com/meridian-kms/meridian/cluster/operate/controlapi"
 	"github.com/meridian-kms/meridian/cluster/study/console/page"
 	"github.com/meridian-kms/meridian/region/layout"
 	"github.com/meridian-kms/meridian/region/peer/fault"
 	"github.com/meridian-kms/meridian/replication"
 )
+
+// listFaults returns the control API's list, in which each fault of the lesson that is playing has an owner.
+func listFaults(r inspectRequest) (any, error) {
+	var list controlapi.Faults
+	err := r.control(http.MethodGet, "/faults", nil, &list)
+	lesson := r.console.lesson.Load()
+	for i, f := range list.Faults {
+		if lesson != nil && lesson.Injected(f.Kind, f.A) {
+			list.Faults[i].Owner = linkfault.ScenarioOwner
+		}
+	}
+	return list, err
+}
 
 // metPartition reports whether a partition blocked m's link at some time between its sending and its receipt.
 func metPartition(m *message, h faultlog.History, clock faultlog.RegionClock) bool {

@@ -18,6 +18,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/internal/process"
 	"github.com/meridian-kms/meridian/cluster/internal/view"
 	"github.com/meridian-kms/meridian/cluster/study/console/page"
+	"github.com/meridian-kms/meridian/keyengine/arn"
 	"github.com/meridian-kms/meridian/region/adminapi"
 	"github.com/meridian-kms/meridian/region/layout"
 	"github.com/meridian-kms/meridian/region/peer/fault"
@@ -77,7 +78,7 @@ func (c *console) handleInspector(mux *http.ServeMux) {
 		"GET rules":          forwardTo("/rules"),
 		"POST rules":         forwardTo("/rules"),
 		"DELETE rules/{id}":  forwardTo("/rules"),
-		"GET faults":         forwardTo("/faults"),
+		"GET faults":         listFaults,
 		"DELETE faults/{id}": forwardTo("/faults"),
 		"POST slow-motion":   c.switchSlowMotion,
 		"DELETE slow-motion": c.switchSlowMotion,
@@ -129,26 +130,46 @@ func (r inspectRequest) seq() (uint64, error) {
 	return seq, nil
 }
 
-// keyFilter returns the "key" parameter, with a key ARN or a name such as "key 77e2" reduced to its part of a key ID.
+// keyFilter returns the "key" parameter in lower case. An ARN or a name such as "key 77e2" is reduced to its part of a
+// key ID or alias.
 func (r inspectRequest) keyFilter() string {
-	key := strings.TrimSpace(r.query.Get("key"))
+	key := strings.ToLower(strings.TrimSpace(r.query.Get("key")))
+	if _, name, ok := strings.Cut(key, ":alias/"); ok {
+		return "alias/" + name
+	}
 	if _, id, ok := strings.Cut(key, ":key/"); ok {
 		return id
 	}
-	if word, id, ok := strings.Cut(key, " "); ok && strings.EqualFold(word, "key") {
+	if word, id, ok := strings.Cut(key, " "); ok && word == "key" {
 		start, _, _ := strings.Cut(id, "…")
 		return strings.TrimSpace(start)
 	}
 	return key
 }
 
-// keyIDFilter is keyFilter for lists whose rows have no aliases.
-func (r inspectRequest) keyIDFilter() (string, error) {
-	key := r.keyFilter()
-	if strings.Contains(key, "alias/") {
-		return "", page.BadRequestError("this list is filtered by key ID or key ARN: look up the alias under Keys")
+// keyIDFilter is keyFilter for lists whose rows have only key IDs. It also selects the keys with a matching alias.
+func (r inspectRequest) keyIDFilter() (selects func(id string) bool) {
+	filter := r.keyFilter()
+	named := map[string]bool{}
+	if filter != "" && !arn.ValidKeyID(filter) {
+		for _, row := range r.console.keys.current(r.Context(), r.cluster).Rows {
+			named[row.Key] = named[row.Key] || hasName(row, filter)
+		}
 	}
-	return key, nil
+	return func(id string) bool { return named[id] || containsFold(id, filter) }
+}
+
+// hasName reports whether a key's ID or one of its aliases contains filter, ignoring case. The overview joins several
+// aliases with commas, so filter may be such a list.
+func hasName(row view.KeyRow, filter string) bool {
+	names := []string{row.Key}
+	for _, m := range row.Members {
+		if m != nil {
+			names = append(names, m.Aliases...)
+		}
+	}
+	first, _, _ := strings.Cut(filter, ",")
+	return containsFold(strings.Join(names, "\n"), first)
 }
 
 // listPage is one page of a filtered list.
@@ -323,19 +344,9 @@ func connect(ctx context.Context, c *client.Client, region layout.Region) (*admi
 // listKeys lists the keys whose ID or alias contains the "key" parameter, ignoring case.
 func (kc *keyCache) listKeys(r inspectRequest) (any, error) {
 	keys, filter := kc.current(r.Context(), r.cluster), r.keyFilter()
-	if _, name, ok := strings.Cut(filter, ":alias/"); ok {
-		filter = "alias/" + name
-	}
 	list := newListPage[view.KeyRow](r.page)
 	for _, row := range keys.Rows {
-		var names strings.Builder
-		names.WriteString(row.Key)
-		for _, m := range row.Members {
-			if m != nil {
-				names.WriteString("\n" + strings.Join(m.Aliases, "\n"))
-			}
-		}
-		if containsFold(names.String(), filter) {
+		if hasName(row, filter) {
 			list.add(row)
 		}
 	}

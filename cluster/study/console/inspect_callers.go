@@ -1,20 +1,21 @@
 package console
 
 import (
+	"bytes"
+	"cmp"
 	"context"
 	"sync"
 	"time"
 
 	"github.com/meridian-kms/meridian/cluster/internal/client"
 	"github.com/meridian-kms/meridian/cluster/internal/faults/rules"
-	"github.com/meridian-kms/meridian/region/api/audit"
 )
 
 // auditDelay is how long a node may take to write a request's audit record.
 const auditDelay = 3 * time.Second
 
-// callerCache knows whose access keys signed the requests in the gateway's log. The gateway has only the access key,
-// so the cache reads the principal from the audit record of one request.
+// callerCache knows whose access keys signed the requests in the gateway's log. The gateway often has only the access
+// key, so the cache then reads the principal from the audit record of one request.
 type callerCache struct {
 	mu       sync.Mutex
 	arns     map[credential]string // replaced but never modified
@@ -23,9 +24,10 @@ type callerCache struct {
 
 type credential struct{ account, accessKey string }
 
-// credentialOf returns the credential of a request, or the zero value if no node has authenticated it.
+// credentialOf returns the credential of a request, or the zero value if the gateway or authentication rejected it.
 func credentialOf(call *rules.Call) credential {
-	if call.Message != "" || call.Account == "" {
+	wasRejected := call.Message != "" && call.Injected == ""
+	if wasRejected || call.Account == "" {
 		return credential{}
 	}
 	return credential{call.Account, call.AccessKey}
@@ -41,7 +43,7 @@ func (c *callerCache) resolve(ctx context.Context, cl *client.Client, calls []ru
 		call := &calls[i]
 		who := credentialOf(call)
 		ended := call.Time.Add(time.Duration(call.LatencyMs) * time.Millisecond)
-		if known := c.arns[who]; known != "" {
+		if known := cmp.Or(call.Caller, c.arns[who]); known != "" && who != (credential{}) {
 			arns[who] = known
 		} else if who != (credential{}) && ended.After(c.searched) {
 			wanted[call.RequestID] = who
@@ -50,18 +52,33 @@ func (c *callerCache) resolve(ctx context.Context, cl *client.Client, calls []ru
 
 	if len(wanted) > 0 {
 		start := time.Now()
-		err := cl.Audit(ctx, client.AuditQuery{}, func(r *audit.Record) error {
+		records, err := cl.SearchAudit(ctx, nil, firstOfEach(wanted))
+		for _, r := range records {
 			id := &r.Event.Identity
 			isCopy := id.ARN == "" || id.InvokedBy != "" // in the key's account, or in a replica's Region
 			if who, ok := wanted[r.Event.RequestID]; ok && !isCopy {
 				arns[who] = id.ARN
 			}
-			return nil
-		})
+		}
 		if err == nil { // otherwise the page shows only the account, and the next call tries again
 			c.searched = start.Add(-auditDelay)
 		}
 	}
 	c.arns = arns
 	return arns
+}
+
+// firstOfEach returns a filter for the audit records of one request of each credential in wanted.
+func firstOfEach(wanted map[string]credential) func(line []byte) bool {
+	chosen := map[credential]string{} // request IDs
+	return func(line []byte) bool {
+		for part := range bytes.SplitSeq(line, []byte(`"requestID":"`)) { // a parameter can have that name too
+			id, _, _ := bytes.Cut(part, []byte(`"`))
+			if who, ok := wanted[string(id)]; ok {
+				chosen[who] = cmp.Or(chosen[who], string(id))
+				return chosen[who] == string(id)
+			}
+		}
+		return false
+	}
 }

@@ -356,10 +356,7 @@ func (s *linkStates) resolveEvent(e *indexedEvent) *indexedEvent {
 func (ec *eventCache) listEvents(r inspectRequest) (any, error) {
 	region := r.query.Get("region")
 	plain, brief := r.query.Has("plain"), r.query.Has("brief")
-	key, err := r.keyIDFilter()
-	if err != nil {
-		return nil, err
-	}
+	selectsKey := r.keyIDFilter()
 	cause, err := r.causeFilter()
 	if err != nil {
 		return nil, err
@@ -377,7 +374,7 @@ func (ec *eventCache) listEvents(r inspectRequest) (any, error) {
 			caused := cause == "" || effects.Add(&e.Entry) // Add must see every event, to follow the chain
 			hidden := plain && e.Says == ""                // internal events have no description
 			inRegion := region == "" || e.Region == region
-			matches := caused && !hidden && inRegion && strings.Contains(e.Key, key)
+			matches := caused && !hidden && inRegion && selectsKey(e.Key)
 			switch c := e.Command; {
 			case !matches:
 			case !brief:

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"slices"
-	"strings"
 	"sync"
 
 	"github.com/meridian-kms/meridian/cluster/internal/client"
@@ -117,10 +116,7 @@ func (ec *eventCache) listMessages(r inspectRequest) (any, error) {
 	state := r.query.Get("state")
 	name := r.query.Get("name")
 	from, to := r.query.Get("from"), r.query.Get("to")
-	key, err := r.keyIDFilter()
-	if err != nil {
-		return nil, err
-	}
+	selectsKey := r.keyIDFilter()
 	// Query all nodes, because former leaders have made attempts to send too.
 	attempts := queryNodes(r.Context(), r.cluster, fromAllNodes, (*adminapi.Client).Attempts)
 	return ec.snapshot(r, func(x *eventIndex, links *linkStates, gaps []string) any {
@@ -129,7 +125,7 @@ func (ec *eventCache) listMessages(r inspectRequest) (any, error) {
 			inRegion := region == "" || m.From == region || m.To == region
 			selected := name == "" || (m.Name == name && m.From == from && m.To == to)
 			inState := state == "" || m.State == state
-			if inRegion && selected && inState && strings.Contains(m.Key, key) {
+			if inRegion && selected && inState && selectsKey(m.Key) {
 				list.add(m)
 			}
 		}

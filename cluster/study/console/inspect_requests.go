@@ -49,8 +49,7 @@ func forwardTo(collection string) func(inspectRequest) (any, error) {
 type requestRow struct {
 	rules.Call
 	RegionTime time.Time `json:"regionTime"`
-	Lag        string    `json:"lag,omitempty"`    // the lag profile at that time
-	Caller     string    `json:"caller,omitempty"` // the principal's ARN, if known
+	Lag        string    `json:"lag,omitempty"` // the lag profile at that time
 	// FailAgain describes the rule that fails the request again. It is empty if there is none.
 	FailAgain string `json:"failAgain,omitempty"`
 }
@@ -89,7 +88,8 @@ func listRequests(r inspectRequest) (any, error) {
 	clock := r.cluster.RegionClock(faults)
 	list := newListPage[requestRow](r.page)
 	for _, call := range slices.Backward(log.Calls) {
-		row := requestRow{Call: call, Caller: callers[credentialOf(&call)]}
+		row := requestRow{Call: call}
+		row.Caller = callers[credentialOf(&call)]
 		if row.matches(r) {
 			list.add(row)
 		}
@@ -129,9 +129,9 @@ func errorMessage(r inspectRequest, call *rules.Call) (message string) {
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), auditDelay)
 	defer cancel()
-	query := client.AuditQuery{Regions: []string{call.Region}, Failed: true, Follow: true}
+	query := client.AuditQuery{Regions: []string{call.Region}, Request: call.RequestID, Follow: true}
 	_ = r.cluster.Audit(ctx, query, func(a *audit.Record) error { // ends with ctx
-		if a.Event.RequestID == call.RequestID && a.Event.ErrorText != "" {
+		if a.Event.ErrorText != "" {
 			message = a.Event.ErrorText
 			cancel()
 		}
@@ -143,13 +143,13 @@ func errorMessage(r inspectRequest, call *rules.Call) (message string) {
 // getAudit returns the audit record of the request "id", or null. The Region matters because a
 // replica's Region logs its CreateKey under the ID of the ReplicateKey request.
 func getAudit(r inspectRequest) (any, error) {
-	id, query := r.query.Get("id"), client.AuditQuery{Regions: strings.Fields(r.query.Get("region"))}
+	query := client.AuditQuery{Regions: strings.Fields(r.query.Get("region")), Request: r.query.Get("id")}
 	var record json.RawMessage
+	if query.Request == "" {
+		return record, nil
+	}
 	found := errors.New("found")
 	err := r.cluster.Audit(r.Context(), query, func(a *audit.Record) error {
-		if a.Event.RequestID != id {
-			return nil
-		}
 		record = json.RawMessage(a.Line)
 		return found
 	})

@@ -61,7 +61,7 @@ func TestInspectorRequiresConsoleAccess(t *testing.T) {
 func TestInspectorRejectsInvalidQueries(t *testing.T) {
 	h, _ := newConsole(t)
 	for _, route := range []string{
-		"events?page=0", "events?page=99999999999", "events?region=mars-1", "events?key=alias/orders", "messages?key=alias/orders",
+		"events?page=0", "events?page=99999999999", "events?region=mars-1",
 		"record?region=us-east-1", "record?seq=1", "key?key=x", "events?cause=us-east-1/x",
 	} {
 		if w := serve(h, request("GET", host, inspectPath+"/api/"+route, "", Header, "1")); w.Code != http.StatusBadRequest {

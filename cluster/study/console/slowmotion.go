@@ -33,7 +33,8 @@ func (c *console) switchSlowMotion(r inspectRequest) (any, error) {
 	}
 
 	if r.Method == http.MethodDelete {
-		return nil, endSlowMotion(r.Context(), cl, r.query["region"])
+		_, err := endSlowMotion(r.Context(), cl, r.query["region"])
+		return nil, err
 	}
 	err = startSlowMotion(r.Context(), cl, r.query["region"])
 	return map[string]int64{"delayMillis": slowMotionDelay.Milliseconds()}, err
@@ -47,13 +48,14 @@ func startSlowMotion(ctx context.Context, c *operate.Cluster, regions []string) 
 	return err
 }
 
-// endSlowMotion ends slow motion in the given Regions, or in all if there are none.
-func endSlowMotion(ctx context.Context, c *operate.Cluster, regions []string) error {
+// endSlowMotion ends slow motion in the given Regions, or in all if there are none. It returns those that had it.
+func endSlowMotion(ctx context.Context, c *operate.Cluster, regions []string) (ended []string, _ error) {
 	active, err := c.Client().Faults()
 	for _, rule := range active {
 		if rule.Owner == slowMotionOwner && (len(regions) == 0 || slices.Contains(regions, rule.A)) {
 			err = errors.Join(err, c.RemoveFault(ctx, rule.ID()))
+			ended = append(ended, rule.A)
 		}
 	}
-	return err
+	return ended, err
 }

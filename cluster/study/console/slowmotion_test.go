@@ -44,6 +44,7 @@ func TestSlowMotionLeavesOtherDelays(t *testing.T) {
 		{"POST", slowMotion, "", on},
 		{"GET", "lessons", "", on},
 		{"POST", "play?name=one-replicate-key", "", off},
+		{"POST", "leave", "", on},
 	} {
 		w := serve(h, request(step.method, host, Path+step.path, step.body, Header, "1"))
 		if w.Code != http.StatusOK {

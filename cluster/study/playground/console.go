@@ -88,7 +88,7 @@ func (c consoleCluster) Try(ctx context.Context, t *page.Try) (*page.Exchange, e
 	return page.Send(r, c.Send)
 }
 
-func (c consoleCluster) Records(_ context.Context, _ bool, visit func(*audit.Record) error) error {
+func (c consoleCluster) Records(_ context.Context, _ string, visit func(*audit.Record) error) error {
 	for _, r := range c.auditRecords {
 		if err := visit(r); err != nil {
 			return err

@@ -60,7 +60,7 @@ func TestParseErrors(t *testing.T) {
 		withKey + "proxy xks.example.com takes long":            `invalid duration "long"`,
 		withKey + "meanwhile decrypt in us-east-1":              `usage: meanwhile decrypt`,
 		"title t":                `contains no steps`,
-		"in us-east-1 CreateKey": "missing `title` line",
+		"in us-east-1 CreateKey": "missing `title` line, such as",
 		"title t\nnodes 9\nin us-east-1 CreateKey":                     `invalid node count "9"`,
 		"title t\nnot in heaven: no\nin us-east-1 CreateKey":           `usage: not in sim|inprocess|cluster`,
 		"title t\n" + strings.Repeat("in us-east-1 CreateKey\n", 501):  `more than 500 steps`,

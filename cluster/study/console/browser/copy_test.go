@@ -161,7 +161,7 @@ func TestCopyNamesAChangeThatTheMapDidNotMake(t *testing.T) {
 	p.click(cellOf(west, key) + " .here")
 	p.waitText(cellOf(west, key)+" .bead", "replica")
 	p.kmsIn(west, "ScheduleKeyDeletion", map[string]any{"KeyId": key}, nil)
-	if text, refusal := p.tryCopy(asCommands); !strings.Contains(refusal, "eu-west-1 $k1 is PendingDeletion") {
+	if text, refusal := p.tryCopy(asCommands); !strings.Contains(refusal, west+" "+key+" is PendingDeletion") {
 		t.Fatalf("the refusal is %q, and the copy:\n%s", refusal, text)
 	}
 	p.audit("refused")

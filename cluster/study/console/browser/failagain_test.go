@@ -21,7 +21,7 @@ func (p inspector) failAgain(operation string) string {
 	p.waitText("#notice", "Add rule: r")
 	rule := "rule " + strings.TrimSuffix(strings.TrimPrefix(p.text("#notice"), "Add rule: "), "Dismiss")
 	p.waitText("#injected-faults", rule)
-	return p.text("#injected-faults li:last-child")
+	return p.text("#injected-faults")
 }
 
 func TestFailAgainRepeatsAReEncrypt(t *testing.T) {
@@ -42,8 +42,10 @@ func TestFailAgainRepeatsAReEncrypt(t *testing.T) {
 	first := reEncrypt(a, b)
 	p.kms("EnableKey", map[string]any{"KeyId": a}, nil)
 	p.failAgain("ReEncrypt")
-	if message := reEncrypt(b, c); message != "" {
-		t.Errorf("B to C fails: %s", message)
+	for _, to := range []string{c, a} {
+		if message := reEncrypt(b, to); message != "" {
+			t.Errorf("B to another key fails: %s", message)
+		}
 	}
 	if message := reEncrypt(a, b); message != first {
 		t.Errorf("A to B fails with %q, want %q", message, first)

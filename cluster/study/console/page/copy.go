@@ -54,6 +54,11 @@ func (h *Handler) copySession(ctx context.Context, body io.Reader) (copyResult, 
 		if c.Before == nil {
 			return copyResult{Refusal: "The cluster's state was unknown " + request.position(i) + "."}, nil
 		}
+		if row := c.Before.key(c.Key); row != nil && !canRecreate(row) {
+			const text = "Key %s is a %s key of account %s with the origin %s. A copy can create only symmetric keys " +
+				"of the default account."
+			return copyResult{Refusal: fmt.Sprintf(text, row.Key, row.Spec, row.Account, row.Origin)}, nil
+		}
 		ids = append(ids, c.Key)
 	}
 	end, err := withCluster(h, func(c Cluster) (*observation, error) { return observe(ctx, c, ids) })
@@ -77,7 +82,7 @@ func (h *Handler) copySession(ctx context.Context, body io.Reader) (copyResult, 
 			return copyResult{}, err
 		}
 		if report.Verdict != scenario.Passed {
-			return copyResult{Refusal: request.refusal(&report, stepAt)}, nil
+			return copyResult{Refusal: r.withKeyIDs(request.refusal(&report, stepAt))}, nil
 		}
 	}
 	if request.Shell {
@@ -92,9 +97,9 @@ func (q *copyRequest) position(i int) string {
 		return "after your last action"
 	}
 	if request := q.Clicks[i].Request; request != nil {
-		return fmt.Sprintf("at your action %d (%s in %s)", i+1, request.Call, request.At[0])
+		return fmt.Sprintf("at your %s in %s", request.Call, request.At[0])
 	}
-	return fmt.Sprintf("at your action %d", i+1)
+	return "where you injected or removed a fault"
 }
 
 // refusal names the step at which a trial run failed.

@@ -153,9 +153,27 @@ func TestCopyRefusesAChangeThatTheMapDidNotMake(t *testing.T) {
 	u.click(key, call(east, "UpdatePrimaryRegion", key, "PrimaryRegion", west))
 	for _, shell := range []bool{false, true} {
 		got := u.copy(shell)
-		const want = "`wait until eu-west-1 $k1 is Enabled REPLICA within 120s` fails at your action 2 (UpdatePrimaryRegion"
+		want := "`wait until eu-west-1 " + key + " is Enabled REPLICA within 120s` fails at your UpdatePrimaryRegion"
 		if got.Text != "" || !strings.Contains(got.Refusal, want) {
 			t.Errorf("the result is %+v, want only a refusal with %q", got, want)
+		}
+	}
+}
+
+func TestCopyRefusesAKeyThatItCannotCreate(t *testing.T) {
+	for _, other := range []struct{ account, input string }{
+		{"111122223333", `{"MultiRegion": true}`},
+		{"", `{"MultiRegion": true, "KeySpec": "ECC_NIST_P256", "KeyUsage": "SIGN_VERIFY"}`},
+	} {
+		u := newMapUser(t, 2)
+		create := call(east, "CreateKey", "")
+		create.Account, create.Input = other.account, json.RawMessage(other.input)
+		key, _ := u.elsewhere(create)
+		replicate := call(east, "ReplicateKey", key, "ReplicaRegion", west)
+		replicate.Account = other.account
+		u.click(key, replicate)
+		if got := u.copy(false); got.Text != "" || !strings.Contains(got.Refusal, "only symmetric keys") {
+			t.Errorf("for %v, the result is %+v, want a refusal", other, got)
 		}
 	}
 }

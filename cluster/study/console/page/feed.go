@@ -48,6 +48,8 @@ type FeedDelta struct {
 	Whole  bool              `json:"whole"` // List replaces the client's entries instead of extending them
 	List   []json.RawMessage `json:"list"`
 	Source string            `json:"source,omitempty"` // see Feed.Source; set only with Whole
+	// Dropped means that older entries than those of List are gone. It is set only with Whole.
+	Dropped bool `json:"dropped,omitempty"`
 }
 
 // since returns the entries after the cursor mark, or all retained entries if mark is unknown or
@@ -62,6 +64,7 @@ func (f *Feed) since(mark string) Update {
 	}
 	more := FeedDelta{Whole: true, List: append([]json.RawMessage{}, f.list[max(0, len(f.list)-f.limit):]...)}
 	more.Source = f.Source
+	more.Dropped = end > len(more.List)
 	if id, n, _ := strings.Cut(mark, "."); id == f.id {
 		if n, err := strconv.Atoi(n); err == nil && n >= end-len(more.List) && n <= end {
 			more = FeedDelta{List: f.list[n-f.first:]}

@@ -55,10 +55,10 @@ type Cluster interface {
 	) (states []adminapi.KeyState, silent []string, err error)
 
 	// Try sends a signed KMS request like an ordinary client. Records passes audit log records to
-	// show until show returns an error; with follow, it also waits for new ones. Explain evaluates
-	// whether a principal is authorized for a request.
+	// show until show returns an error; given a request ID, it may skip the others, and waits for new ones.
+	// Explain evaluates whether a principal is authorized for a request.
 	Try(context.Context, *Try) (*Exchange, error)
-	Records(ctx context.Context, follow bool, show func(*audit.Record) error) error
+	Records(ctx context.Context, request string, show func(*audit.Record) error) error
 	Explain(ctx context.Context, region string, q adminapi.Question) (adminapi.ExplainResponse, error)
 
 	// Offers lists the built-in scenarios. Stage returns a backend for a scenario, or the reason why it cannot

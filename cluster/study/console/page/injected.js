@@ -15,7 +15,7 @@ const { a, button, code, details, div, h2, i: swatch, li, p, section, span, summ
  * @property {string} [a]
  * @property {string} [b]
  * @property {boolean} [oneWay]
- * @property {string} [owner] What injected a network fault, unless the user did.
+ * @property {string} [owner] What injected the fault, unless the user did.
  * @property {string[]} [regions] Absent if all Regions are affected.
  * @property {{effect: string} & Record<string, unknown>} [rule]
  * @property {string} [profile] The name of a lag profile.
@@ -71,14 +71,14 @@ const usedUp = ({ kind, rule }) => kind === 'request' && Boolean(rule?.count) &&
 
 const activeFaults = () => faults().filter((f) => !usedUp(f));
 
-/** @type {(fault: Fault) => boolean} Whether a running lesson may depend on it. Only network faults have an owner. */
-function inLesson({ kind, b, owner }) {
+/** @type {(fault: Fault) => boolean} Whether a running lesson has injected it. */
+function inLesson({ owner }) {
   if (!('playing' in state.lesson && state.lesson.playing)) return false;
-  return b ? onSite() || owner === 'scenario' : ['stopped', 'paused', 'sync-paused', 'lag'].includes(kind);
+  return onSite() || owner === 'scenario';
 }
 
 /** @returns {string[]} Describes the active faults that no lesson has injected. */
-export const usersFaults = () => (onSite() ? [] : activeFaults().filter((f) => !f.owner && !inLesson(f)).map((f) => f.text));
+export const usersFaults = () => (onSite() ? [] : activeFaults().filter((f) => !f.owner).map((f) => f.text));
 
 /** The lag profile that the list of lessons was last loaded for. */
 let lessonsLag = '';
@@ -197,7 +197,7 @@ function faultItem(fault) {
   if (lostFiles(fault)) return li({ key: fault.id }, swatch({ class: 'hatch' }), span(`${fault.text} and needs recovery`));
   return li({ key: fault.id, 'data-kind': fault.kind },
     swatch({ class: 'hatch' }),
-    div(faultText(fault), code(fault.command)),
+    div(faultText(fault), inLesson(fault) ? null : code(fault.command)),
     inLesson(fault) ? span({ class: 'soft' }, 'kept for the lesson') : removeButton(fault, verb));
 }
 
@@ -206,7 +206,7 @@ export function faultList() {
   if (!faults().length && !removalError) return null;
   return section({ id: 'injected-faults', 'aria-label': 'Injected faults' },
     h2(`Injected faults (${activeFaults().length})`),
-    ul(faults().map(faultItem)),
+    ul([...activeFaults(), ...faults().filter(usedUp)].map(faultItem)),
     removalError ? p({ class: 'fail', role: 'alert' }, withCode(removalError)) : null);
 }
 

@@ -7,7 +7,11 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/meridian-kms/meridian/cluster/internal/endpoint"
+	"github.com/meridian-kms/meridian/cluster/internal/view"
 	"github.com/meridian-kms/meridian/cluster/study/scenario/world"
+	"github.com/meridian-kms/meridian/keyengine/keyspec"
+	"github.com/meridian-kms/meridian/region/api/sigv4"
 	"github.com/meridian-kms/meridian/region/layout"
 	"github.com/meridian-kms/meridian/region/peer/fault"
 )
@@ -84,6 +88,20 @@ func (r *replay) add(s step) {
 
 // variable returns the name of a key in the copy, without its "$".
 func (r *replay) variable(id string) string { return fmt.Sprint("k", slices.Index(r.ids, id)+1) }
+
+// withKeyIDs replaces the variables in text with the IDs of the user's keys.
+func (r *replay) withKeyIDs(text string) string {
+	for _, id := range slices.Backward(r.ids) { // $k10 before $k1
+		text = strings.ReplaceAll(text, "$"+r.variable(id), id)
+	}
+	return text
+}
+
+// canRecreate reports whether a key is of the kind that the copy's CreateKey makes.
+func canRecreate(row *view.KeyRow) bool {
+	account, _ := sigv4.DevelopmentAccountOf(endpoint.DevelopmentKey("").AccessKeyID)
+	return row.Account == account && row.Spec == keyspec.SymmetricDefault && row.Origin == "AWS_KMS"
+}
 
 // recreate adds the steps that create a key which existed before the session. Each Region gets what it had when it was
 // first observed, which is before any request of the session to it.

@@ -7,6 +7,7 @@ export const state = {
   status: null, keys: { regions: [], silent: [], rows: [] }, beats: [], stories: [],
   lines: [], // the history
   source: '', // identifies the data that the history describes
+  linesDropped: false, // the history lacks its oldest entries
   startedOver: false, // the source has changed while the page was open
   lesson: { name: '', parts: [], steps: [], names: {} },
   then: null, // status and keys at the time then.at of the past

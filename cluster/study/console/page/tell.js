@@ -258,7 +258,7 @@ function free() {
   const { deed } = state;
   const words = problem ? [problem.says, problem.why] : first() && learning()
     ? ['What happens to your keys when Regions are partitioned?', 'Try it on three simulated AWS Regions. They run in this page, and nothing you do reaches AWS.']
-    : state.status.waiting.length ? ['Replication is in progress.', 'Updates are in flight between the Regions.']
+    : state.status.waiting.length || state.keys.rows.some((row) => row.differs) ? ['Replication is in progress.', 'Updates are in flight between the Regions.']
     : [state.status.regions.length > 1 ? 'All Regions are in sync.' : 'The Region is healthy.', 'No replication is pending. Inject a fault to see what changes.'];
   return {
     words: [big(words[0], problem?.kind), p(withCode(words[1] ?? ''))], after: faultList(), more: [byHand(state.status).map(advice), deed ? typed([[deed.line, deed.answer, deed.error, deed.output]]) : null],

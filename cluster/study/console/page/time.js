@@ -9,7 +9,7 @@ const few = 8;
 const most = 3000; // entries that the page keeps
 
 // learn adds to the history what the console tells of it. What only confirms an entry unfolds below it.
-export function learn({ whole, list, source }) {
+export function learn({ whole, list, source, dropped }) {
   if (source && source !== state.source) draw({ source, startedOver: state.source !== '' });
   const lines = whole ? [] : state.lines;
   for (const e of list) {
@@ -26,8 +26,8 @@ export function learn({ whole, list, source }) {
     lines.splice(after + 1, 0, e);
     if (e.sent && !whole) fly(e);
   }
-  lines.splice(0, lines.length - most);
-  draw({ lines });
+  const excess = lines.splice(0, lines.length - most);
+  draw({ lines, linesDropped: excess.length > 0 || (whole ? dropped : state.linesDropped) });
 }
 
 // fly shows news on its way, which took too little time to be seen.
@@ -112,7 +112,9 @@ export function happened() {
     lines.length ? ol(lines.toReversed().map((l, i, rows) => li({ key: l.id, class: l.kind ?? '' },
       a({ onClick: () => { if (innerWidth < 860) scrollTo({ top: 0 }); }, href: l === here ? address(chosen(), 0) : address(chosen(), l.t), 'aria-current': l === here ? 'true' : null }, when(i && date(rows[i - 1].t) === date(l.t) ? null : small(date(l.t)), clock(l.t)), mark({ 'aria-hidden': true }),
         text(said(l), l.sent && l.t - l.sent > 1500 ? text({ class: 'wait' }, `, ${span(l.t - l.sent)} of replication lag`) : null)),
-      l === here ? records(l) : null))) : p({ class: 'soft' }, 'No events yet.'),
+      l === here ? records(l) : null))) : state.linesDropped ? null : p({ class: 'soft' }, 'No events yet.'),
     all.length > lines.length ? button({ type: 'button', class: 'plain', onClick: () => draw({ older: lines.length + 50 }) }, `${count(all.length - lines.length, 'older event')}`) : null,
+    state.linesDropped && all.length === lines.length ? p({ id: 'history-dropped', class: 'soft' }, 'Older entries are no longer kept here. ',
+      globalThis.world ? null : a({ href: `#/events?${new URLSearchParams({ key: chosen() })}` }, 'Open the Event log')) : null,
     state.startedOver ? p({ class: 'soft' }, 'The cluster was reset or purged, so the history has started over.') : null);
 }

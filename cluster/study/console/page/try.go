@@ -89,7 +89,7 @@ func records(ctx context.Context, c Cluster, q url.Values) ([]json.RawMessage, e
 	ctx, cancel := context.WithTimeout(ctx, auditTimeout)
 	defer cancel()
 	found := []json.RawMessage{}
-	err := c.Records(ctx, awaitRequest, func(r *audit.Record) error {
+	err := c.Records(ctx, request, func(r *audit.Record) error {
 		otherRequest := awaitRequest && r.Event.RequestID != request
 		otherKey := key != "" && !r.About(key)
 		if otherRequest || otherKey || (onlyFailed && r.Event.ErrorCode == "") {

@@ -7,10 +7,12 @@ import (
 	"slices"
 	"time"
 
+	"github.com/meridian-kms/meridian/cluster/internal/faults/faultlog"
 	"github.com/meridian-kms/meridian/cluster/internal/faults/linkfault"
 	"github.com/meridian-kms/meridian/cluster/internal/userkeys"
 	"github.com/meridian-kms/meridian/cluster/operate"
 	"github.com/meridian-kms/meridian/cluster/study/scenario/world"
+	"github.com/meridian-kms/meridian/region/layout"
 	"github.com/meridian-kms/meridian/region/peer/fault"
 )
 
@@ -18,7 +20,7 @@ import (
 type kept struct {
 	keys   *userkeys.Guard // nil if the scenario does not advance the clock
 	found  operate.FaultSnapshot
-	undone operate.FaultSnapshot // those of found that the scenario may have ended
+	undone operate.FaultSnapshot // the user's faults that the scenario may have ended
 }
 
 var _ world.Kept = (*World)(nil)
@@ -75,19 +77,51 @@ func (w *World) heal(ctx context.Context, match func(fault.Rule) bool) error {
 	})
 }
 
-// touch notes which of the nodes the scenario found stopped or paused, before it acts on them.
-func (k *kept) touch(nodes []string) {
-	if k == nil {
-		return
+// touch notes which of the nodes the user has stopped or paused, before the scenario acts on them.
+func (w *World) touch(nodes []string) error {
+	if w.kept == nil {
+		return nil
 	}
+	now, err := w.c.SnapshotFaults()
+	undone := &w.kept.undone
 	for _, node := range nodes {
-		if slices.Contains(k.found.Stopped, node) && !slices.Contains(k.undone.Stopped, node) {
-			k.undone.Stopped = append(k.undone.Stopped, node)
+		if slices.Contains(w.stoppedNodes, node) {
+			continue
 		}
-		if slices.Contains(k.found.Paused, node) && !slices.Contains(k.undone.Paused, node) {
-			k.undone.Paused = append(k.undone.Paused, node)
+		if slices.Contains(now.Stopped, node) && !slices.Contains(undone.Stopped, node) {
+			undone.Stopped = append(undone.Stopped, node)
+		}
+		if slices.Contains(now.Paused, node) && !slices.Contains(undone.Paused, node) {
+			undone.Paused = append(undone.Paused, node)
 		}
 	}
+	return err
+}
+
+// Injected reports whether the scenario has injected a fault of the given kind that has no owner of its own: a stopped
+// or paused node or Region, paused replication or a lag profile. It may be called while the scenario runs.
+func (w *World) Injected(kind fault.Kind, place string) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	switch kind {
+	case faultlog.Stopped, faultlog.Paused:
+		isAt := func(node string) bool { return node == place || layout.RegionOf(node) == place }
+		return slices.ContainsFunc(w.stoppedNodes, isAt)
+	case faultlog.SyncPaused:
+		wasPaused, changed := w.wasPaused[place]
+		return changed && !wasPaused
+	}
+	return kind == faultlog.Lag && w.lag != nil
+}
+
+// isCutByUser reports whether a partition that the scenario has not injected lies between two Regions.
+func (w *World) isCutByUser(from, to string) bool {
+	active, _ := w.c.Client().Faults() // without them, the link counts as pending
+	return slices.ContainsFunc(active, func(f fault.Rule) bool {
+		a, b := layout.RegionOf(f.A), layout.RegionOf(f.B)
+		joins := (a == from && b == to) || (a == to && b == from)
+		return joins && f.Kind == fault.Partition && f.Owner != linkfault.ScenarioOwner
+	})
 }
 
 // restoreFound injects the user's faults that the scenario has ended.

@@ -35,22 +35,24 @@ const (
 
 // World implements world.World on a cluster of real nodes.
 type World struct {
-	c            *operate.Cluster
-	name         string
-	fencing      bool            // whether scenarios may permanently fence Regions
-	cleanup      func() error    // final cleanup step of Close
-	file         *layout.Cluster // initial layout; safe to read while the cluster is being changed
-	client       *http.Client
-	start        time.Time
-	stoppedNodes []string                  // killed or paused nodes, which Close restarts
-	shutdown     <-chan struct{}           // see SkipRestartsAfter; may be nil
-	faults       []fault.Rule              // injected faults, which Close removes
-	roleFaults   map[[2]string][]roleFault // by the faultspec.Key of their ends as given
-	lag          *lagChange                // nil if the scenario has set no lag profile
-	wasPaused    map[string]bool           // earlier state of the Regions that PauseSync changed
-	proxies      xksproxy.Fleet
-	temporary    bool  // the cluster ends with the scenario
-	kept         *kept // nil until Begin, and in a temporary cluster
+	c          *operate.Cluster
+	name       string
+	fencing    bool            // whether scenarios may permanently fence Regions
+	cleanup    func() error    // final cleanup step of Close
+	file       *layout.Cluster // initial layout; safe to read while the cluster is being changed
+	client     *http.Client
+	start      time.Time
+	shutdown   <-chan struct{}           // see SkipRestartsAfter; may be nil
+	faults     []fault.Rule              // injected faults, which Close removes
+	roleFaults map[[2]string][]roleFault // by the faultspec.Key of their ends as given
+	proxies    xksproxy.Fleet
+	temporary  bool  // the cluster ends with the scenario
+	kept       *kept // nil until Begin, and in a temporary cluster
+
+	mu           sync.Mutex      // held by Injected, and to write the fields below
+	stoppedNodes []string        // nodes that the scenario has left killed or paused, which Close restarts
+	lag          *lagChange      // nil if the scenario has set no lag profile
+	wasPaused    map[string]bool // earlier state of the Regions that PauseSync changed
 }
 
 // A roleFault is a network fault that was injected with a role at one end or both.
@@ -222,26 +224,45 @@ func (w *World) Act(ctx context.Context, act world.Act, targets ...string) error
 		}
 		nodes = append(nodes, slices.DeleteFunc(found, func(n string) bool { return slices.Contains(nodes, n) })...)
 	}
-	w.kept.touch(nodes)
+	if err := w.touch(nodes); err != nil {
+		return err
+	}
+
+	if act != world.Start && act != world.Resume {
+		w.setStopped(nodes, true) // also for a restart, in case the run is interrupted
+	}
+	err := w.act(ctx, act, nodes)
+	if err == nil && (act == world.Start || act == world.Resume || act == world.Restart) {
+		w.setStopped(nodes, false)
+	}
+	return err
+}
+
+func (w *World) act(ctx context.Context, act world.Act, nodes []string) error {
 	switch act {
 	case world.Kill:
-		w.stoppedNodes = append(w.stoppedNodes, nodes...)
 		return w.c.Kill(ctx, nodes...)
 	case world.Stop:
-		w.stoppedNodes = append(w.stoppedNodes, nodes...)
 		return w.c.Stop(ctx, nodes...)
 	case world.Restart:
-		w.stoppedNodes = append(w.stoppedNodes, nodes...) // in case the run is interrupted
 		return w.c.Restart(ctx, nodes...)
 	case world.Start:
 		return w.c.Start(ctx, nodes...)
 	case world.Pause:
-		w.stoppedNodes = append(w.stoppedNodes, nodes...)
 		return w.c.Pause(ctx, nodes...)
 	case world.Resume:
 		return w.c.Resume(ctx, nodes...)
 	}
 	return fmt.Errorf("unsupported node operation %s", act)
+}
+
+func (w *World) setStopped(nodes []string, stopped bool) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.stoppedNodes = slices.DeleteFunc(w.stoppedNodes, func(node string) bool { return slices.Contains(nodes, node) })
+	if stopped {
+		w.stoppedNodes = append(w.stoppedNodes, nodes...)
+	}
 }
 
 // Advance moves every Region's clock forward by d. It implements world.World.
@@ -262,8 +283,8 @@ func (w *World) Proxy(_ context.Context, host string, change func(*xksproxy.Sett
 	return w.proxies.Change(host, change)
 }
 
-// Owed counts the keys that a Region has yet to replicate, plus its links that are down. It
-// implements world.World.
+// Owed counts the keys that a Region has yet to replicate, plus its links that are down. A link that the user
+// has partitioned counts only by its keys, because the scenario may not need it. Owed implements world.World.
 func (w *World) Owed(ctx context.Context, region string) (pending int, err error) {
 	lags, unreachable := w.c.Client().Lag(ctx)
 	if slices.Contains(unreachable, region) {
@@ -274,7 +295,7 @@ func (w *World) Owed(ctx context.Context, region string) (pending int, err error
 			continue
 		}
 		pending += l.PendingKeys
-		if !l.LinkUp {
+		if !l.LinkUp && !w.isCutByUser(l.From, l.To) {
 			pending++
 		}
 	}
@@ -321,8 +342,7 @@ func (w *World) restartNodes(ctx context.Context) error {
 	if w.isShuttingDown() || len(w.stoppedNodes) == 0 {
 		return nil
 	}
-	slices.Sort(w.stoppedNodes)
-	return w.c.Start(ctx, slices.Compact(w.stoppedNodes)...)
+	return w.c.Start(ctx, slices.Sorted(slices.Values(w.stoppedNodes))...)
 }
 
 // Close implements world.World.

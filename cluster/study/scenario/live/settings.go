@@ -49,6 +49,8 @@ func (w *World) SetLag(ctx context.Context, p lagprofile.Profile) error {
 		return err
 	}
 	return w.c.UpdateReplicationSettings(ctx, func(s *replication.Settings) {
+		w.mu.Lock()
+		defer w.mu.Unlock()
 		w.lag = &lagChange{user: w.lag.userProfile(s.Lag), own: p}
 		s.Lag = p
 	})
@@ -60,12 +62,14 @@ func (w *World) PauseSync(ctx context.Context, region string, paused bool) error
 	if err != nil {
 		return err
 	}
+	w.mu.Lock()
 	for _, name := range w.Regions() {
 		_, saved := w.wasPaused[name]
 		if !saved && (region == "" || region == name) {
 			w.wasPaused[name] = slices.Contains(settings.Paused, name)
 		}
 	}
+	w.mu.Unlock()
 	return w.c.PauseSync(ctx, region, paused)
 }
 

@@ -99,7 +99,7 @@ export const events = {
   load: (params) => get('events', params.show === 'all' ? params : { ...params, brief: '1' }),
   controls: ({ params, regions }) => [
     note('Every change is an event in a record that the Region commits through Raft. ', params.cause ? 'Oldest first.' : 'Newest first.'),
-    filters('events', input('Key ID or ARN', 'key', params.key), select('Region', 'region', ['', ...regions], params.region),
+    filters('events', input('Key ID, ARN or alias', 'key', params.key), select('Region', 'region', ['', ...regions], params.region),
       input('Caused by (request ID or REGION/ENTRY)', 'cause', params.cause),
       el('input', { type: 'hidden', name: 'show', value: params.show ?? '' })),
     params.show === 'all'

@@ -28,7 +28,7 @@ export const messages = {
   controls: ({ params, regions }) => [
     note('A primary sends key records to its replicas over NATS, and replicas send their status back. ',
       'Each attempt that is lost in transit is listed as dropped. Its message stays pending until a retry arrives or a newer message supersedes it.'),
-    filters('messages', input('Key ID or ARN', 'key', params.key), select('Region', 'region', ['', ...regions], params.region),
+    filters('messages', input('Key ID, ARN or alias', 'key', params.key), select('Region', 'region', ['', ...regions], params.region),
       select('State', 'state', ['', 'pending', 'delivered', 'dropped', 'superseded'], params.state)),
   ],
   render: (list, { params }) => [

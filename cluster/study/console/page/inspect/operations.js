@@ -47,6 +47,15 @@ function operations({ keyId: KeyId, shared, own }, otherRegion) {
   };
 }
 
+/** @type {(text: string) => unknown} */
+function parseParameters(text) {
+  try {
+    return JSON.parse(text);
+  } catch (error) {
+    throw new Error('The parameters are not valid JSON. Write one object, such as {"KeyId": "…"}.', { cause: error });
+  }
+}
+
 /**
  * Renders a form that sends a KMS request through the gateway and then opens that request.
  * @param {KeyState[]} states the Regions that have the key
@@ -74,7 +83,7 @@ export function operationForm(states, { regions, run }) {
   };
   /** @param {import('./ui.js').Params} values */
   const submit = ({ operation, region, parameters, accessKey, secret }) => run(operation, async () => {
-    const exchange = await send('POST', 'try', { region, call: operation, input: JSON.parse(parameters), account: primary.shared.account, accessKey, secret });
+    const exchange = await send('POST', 'try', { region, call: operation, input: parseParameters(parameters), account: primary.shared.account, accessKey, secret });
     if (!exchange.requestId) throw new Error(`${exchange.output?.__type ?? exchange.status}: ${exchange.output?.message ?? exchange.output?.Message ?? ''}`);
     responses.set(exchange.requestId, exchange.output ?? {});
     location.hash = href('request', { id: exchange.requestId });

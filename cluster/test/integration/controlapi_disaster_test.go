@@ -18,8 +18,8 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
-// withNodes runs a test against a cluster as `meridian up` starts it, in virtual time.
-func withNodes(t *testing.T, nodes int, regions []string, test func(explainer)) {
+// withVirtualNodes runs a test against a cluster as `meridian up` starts it, in virtual time.
+func withVirtualNodes(t *testing.T, nodes int, regions []string, test func(explainer)) {
 	synctest.Test(t, func(t *testing.T) {
 		c := bubbletest.New(t, bubbletest.Options{Options: operate.Options{Regions: regions, Nodes: nodes}})
 		test(explainer{api: apiOf(t, c), c: c})
@@ -81,7 +81,7 @@ func TestExplainDuringOutageRule(t *testing.T) {
 }
 
 func TestExplainAfterRecovery(t *testing.T) {
-	withNodes(t, 1, []string{east, west}, func(x explainer) {
+	withVirtualNodes(t, 1, []string{east, west}, func(x explainer) {
 		t, c := x.t, x.c
 		key := object{"KeyId": x.kms("", root, east, "CreateKey", object{"MultiRegion": true})("KeyMetadata.KeyId")}
 		single := object{"KeyId": x.kms("", root, east, "CreateKey", object{})("KeyMetadata.KeyId")}
@@ -118,7 +118,7 @@ func TestExplainDecapsulate(t *testing.T) {
 }
 
 func TestRoleWaitsForElection(t *testing.T) {
-	withNodes(t, 5, []string{east}, func(x explainer) {
+	withVirtualNodes(t, 5, []string{east}, func(x explainer) {
 		onRole := func(verb, role string, status int, want string) {
 			x.t.Helper()
 			x.want("POST /nodes/"+verb, `{"nodes": ["us-east-1/`+role+`"]}`, status, want)
@@ -140,7 +140,7 @@ func TestRoleWaitsForElection(t *testing.T) {
 }
 
 func TestShutdownEndsWaitForNode(t *testing.T) {
-	withNodes(t, 1, []string{east}, func(x explainer) {
+	withVirtualNodes(t, 1, []string{east}, func(x explainer) {
 		kmstest.OK(x.t, x.c.Kill(x.t.Context(), east+"/1"))
 		answered := make(chan struct{})
 		go func() {

@@ -4,6 +4,7 @@ package browser
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -11,6 +12,8 @@ import (
 	"github.com/aws/aws-sdk-go-v2/credentials"
 	"github.com/aws/aws-sdk-go-v2/service/kms"
 	"github.com/aws/aws-sdk-go-v2/service/sts"
+
+	"github.com/meridian-kms/meridian/cluster/kmstest"
 )
 
 // The tests in this file check that the console keeps the user's requests, keys and faults apart from similar ones.
@@ -98,9 +101,15 @@ func TestLessonBesideTheUsersPartition(t *testing.T) {
 	p.kms("ReplicateKey", map[string]any{"KeyId": key, "ReplicaRegion": farRegion}, nil)
 	control(t, address, "POST /converge")
 	control(t, address, `POST /faults {"kind": "partition", "a": "us-east-1", "b": "ap-southeast-2"}`)
-	p.until("the link is down", `fetch('/_meridian/v1/replication').then((r) => r.text()).then((text) => { globalThis.links = text; }) && globalThis.links?.includes('"linkUp":false')`)
+	kmstest.Eventually(t, "the link is down", func() error {
+		if links := string(control(t, address, "GET /replication")); !strings.Contains(links, `"linkUp":false`) {
+			return errors.New(links)
+		}
+		return nil
+	})
 
-	p.load(address + "/_meridian/?story=what-would-be-lost")
+	const play = `import('/_meridian/console/tell.js').then(({ play }) => play('what-would-be-lost')).then(() => true)`
+	value[bool](p.page, play)
 	p.turnTo(0)
 	p.ask("next?part=99")
 	p.until("the lesson has ended", `!state.lesson.playing`)
@@ -109,10 +118,9 @@ func TestLessonBesideTheUsersPartition(t *testing.T) {
 	}
 
 	p.kms("EnableKeyRotation", map[string]any{"KeyId": key}, nil)
-	p.waitText("#tell", "Next")
+	p.until("the change is pending", `state.status.waiting.some((link) => link.pendingKeys)`)
 	p.expectErrors()
-	p.load(address + "/_meridian/#/overview")
-	value[bool](p.page, `import('/_meridian/console/tell.js').then(({ play }) => play('what-would-be-lost')).then(() => true)`)
+	value[bool](p.page, play)
 	p.waitText("#tell", "meridian heal us-east-1 ap-southeast-2")
 	p.screenshot("declined")
 }
@@ -133,6 +141,8 @@ func TestDeletedReplicaDoesNotDiffer(t *testing.T) {
 	key := p.replicatedKey(address)
 	p.kmsIn(west, "ScheduleKeyDeletion", map[string]any{"KeyId": key, "PendingWindowInDays": 7}, nil)
 	control(t, address, `POST /clock/advance {"by": "8d"}`)
+	control(t, address, "POST /converge")
+	p.kms("EnableKeyRotation", map[string]any{"KeyId": key}, nil)
 	control(t, address, "POST /converge")
 	p.visit("key?key="+key, "Key mrk-")
 	p.waitRegion(west, "Deleted")

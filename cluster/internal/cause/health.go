@@ -32,9 +32,7 @@ var stateErrors = []string{
 }
 
 func (f *failure) checkHealth(ctx context.Context, active []rules.Rule) (h health) {
-	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
-	defer cancel()
-	if status, err := f.cluster.Status(ctx); err == nil && ctx.Err() == nil { // otherwise any Region may seem down
+	if status, err := f.cluster.Status(ctx); err == nil { // it limits its own queries
 		h.addStatus(&status)
 	}
 

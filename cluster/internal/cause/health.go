@@ -78,7 +78,8 @@ func (h *health) addStatus(s *view.Status) {
 	}
 
 	hasCommand := func(a view.Advice) bool { return a.Next != "" || a.Shell != "" || a.Else != "" }
-	advice := slices.DeleteFunc(s.Advice(), func(a view.Advice) bool { return !slices.ContainsFunc(impaired, a.Concerns) })
+	isUnrelated := func(a view.Advice) bool { return !slices.ContainsFunc(impaired, a.Concerns) }
+	advice := slices.DeleteFunc(s.Advice(), isUnrelated)
 	if !slices.ContainsFunc(advice, hasCommand) { // the remedy is for the whole cluster, such as `up` or `heal`
 		advice = s.Advice()
 	}

@@ -162,7 +162,8 @@ func (f *failure) missingAlias(ctx context.Context, alias arn.Name) Explanation 
 	}
 	e := because("Account %s has no %s in any Region%s.", alias.Account, alias.ID, except(silent))
 	if len(silent) > 0 || len(f.health.recovered) > 0 {
-		return e.and("Aliases are not replicated.").then("Call CreateAlias in %s, unless the name is mistyped.", f.Region)
+		return e.and("Aliases are not replicated.").
+			then("Call CreateAlias in %s, unless the name is mistyped.", f.Region)
 	}
 	return e.then("Check the spelling with ListAliases, or call CreateAlias. " + keepKeys)
 }

@@ -57,13 +57,17 @@ func (f *failure) checkHealth(ctx context.Context, active []rules.Rule) (h healt
 	return h
 }
 
-// addStatus adds the Regions that are down or still recovering, with the advice for them.
+// addStatus adds the Regions that are down, unresponsive or still recovering, with the advice for them.
 func (h *health) addStatus(s *view.Status) {
 	mayRun := func(n view.NodeStatus) bool { return n.State == view.Running || n.State == view.Silent }
+	isUnresponsive := func(n view.NodeStatus) bool { return n.Unresponsive }
 	var impaired []string
 	for _, r := range s.Regions {
+		hasQuorum := r.HasQuorum(mayRun) // without one, a leader steps down only after a timeout
 		switch {
-		case r.Leader == "" || !r.HasQuorum(mayRun): // a leader steps down only after a timeout
+		case r.Leader == "" && hasQuorum && slices.ContainsFunc(r.Nodes, isUnresponsive): // it may only be busy
+			h.facts = append(h.facts, r.Region+" does not respond now.")
+		case r.Leader == "" || !hasQuorum:
 			h.down = append(h.down, r.Region)
 			h.facts = append(h.facts, r.Region+" is down now.")
 		case r.RecoveryWait != nil:

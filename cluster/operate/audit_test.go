@@ -7,6 +7,7 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -152,7 +153,8 @@ func wantVerification(t *testing.T, c *bubbletest.Cluster, ok bool, want string)
 	if err != nil || v.OK != ok || !strings.Contains(v.Text(), want) {
 		t.Errorf("Verify: ok %t, %v; want %t and %q in\n%s", v.OK, err, ok, want, v.Text())
 	}
-	if want := strings.Contains(v.Text(), "NOT CHECKED: event log of"); v.EventLogUnchecked != want {
+	namesNode := regexp.MustCompile(`NOT CHECKED: event log of [\w-]+/`)
+	if want := namesNode.MatchString(v.Text()); v.EventLogUnchecked != want {
 		t.Errorf("EventLogUnchecked = %t, want %t for\n%s", v.EventLogUnchecked, want, v.Text())
 	}
 }

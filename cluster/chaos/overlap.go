@@ -83,12 +83,15 @@ func (s Schedule) eachOverlap(visit func(earlier, later int) bool) {
 // does not let it overlap.
 func (s Schedule) Separated(rule OverlapRule) Schedule {
 	s = slices.Clone(s)
+	var pending []Fault // the earlier faults that may not have ended
 	for i := range s {
-		for _, earlier := range s[:i] {
+		pending = slices.DeleteFunc(pending, func(earlier Fault) bool { return earlier.writtenEnd() <= s[i].At })
+		for _, earlier := range pending {
 			if earlier.writtenEnd() > s[i].At && rule(earlier, s[i]) != "" {
 				s[i].At = earlier.writtenEnd()
 			}
 		}
+		pending = append(pending, s[i])
 	}
 	slices.SortStableFunc(s, byStart)
 	return s
@@ -123,7 +126,7 @@ func markUnmet(applied []Applied) {
 	})
 }
 
-// checkSchedule returns the verdict "schedule", which names each fault that failed or never began, and the incomplete
+// checkSchedule returns the verdict "schedule", which names each fault that did not run, and the incomplete
 // clock advances. It is undecided unless each fault of written, which may be nil, has run as written.
 func checkSchedule(applied []Applied, missed []Missed, written Schedule) clients.Verdict {
 	v := clients.Verdict{Judge: "schedule", Unit: "faults"}
@@ -138,6 +141,9 @@ func checkSchedule(applied []Applied, missed []Missed, written Schedule) clients
 		switch {
 		case a.Error != "":
 			note("failed", a.Error)
+			continue
+		case a.Idle != "":
+			note("did not run", a.Idle)
 			continue
 		case required && a.Displaced != "":
 			note("not as written", a.Displaced)

@@ -79,7 +79,11 @@ func (inj *injector) atPrimaries(concurrency int, send keyRequest) error {
 		if inj.simulation != nil { // lose-region must not wait for an election
 			return b.sendTo(ctx, "", keys)
 		}
-		return b.sendToLeaders(ctx, keys, silent)
+		err := b.sendToLeaders(ctx, keys, silent)
+		if err == nil && !b.accepted.Load() {
+			inj.a.Idle = "no multi-Region key accepted the request"
+		}
+		return err
 	})
 }
 
@@ -90,6 +94,7 @@ type keyBatch struct {
 	concurrency int
 	send        keyRequest
 	served      atomic.Bool // some request has succeeded or was rejected
+	accepted    atomic.Bool // some request has succeeded
 }
 
 // sendToLeaders handles the Regions independently, because a schedule may rotate keys while it keeps one Region down.
@@ -149,6 +154,9 @@ func (b *keyBatch) sendTo(ctx context.Context, name string, keys []view.KeyRow) 
 				return fmt.Errorf("%w: key %s: %w", operate.ErrUnknown, key.Key, err)
 			}
 			b.served.Store(true)
+			if err == nil {
+				b.accepted.Store(true)
+			}
 			return nil
 		})
 	}

@@ -9,7 +9,7 @@ import (
 // stops lets kills and pauses share nodes: a node runs again when the last fault that stops it has ended.
 type stops struct {
 	mu       sync.Mutex
-	holds    map[string]int // by node, the number of faults that keep it stopped
+	holds    map[string][]*Fault // by node, the faults that keep it stopped
 	restarts []*restart     // in progress
 }
 
@@ -20,13 +20,14 @@ type restart struct {
 	done   chan struct{}
 }
 
-// hold registers a fault that stops the nodes, and returns those that no other fault stops. It first ends any restart
-// of them, which would undo the fault, or take it for a crash.
-func (s *stops) hold(nodes []string) (running []string) {
+// hold registers a fault that stops the nodes. It returns those that no other fault stops, and whether f makes a
+// difference to any. It first ends any restart of them, which would undo the fault, or take it for a crash.
+func (s *stops) hold(f *Fault, nodes []string) (running []string, acts bool) {
 	s.mu.Lock()
 	running = s.unheld(nodes)
 	for _, node := range nodes {
-		s.holds[node]++
+		acts = acts || !slices.ContainsFunc(s.holds[node], f.addsNothingTo)
+		s.holds[node] = append(s.holds[node], f)
 	}
 	restarts := slices.Clone(s.restarts)
 	s.mu.Unlock()
@@ -37,15 +38,25 @@ func (s *stops) hold(nodes []string) (running []string) {
 			<-r.done
 		}
 	}
-	return running
+	return running, acts
+}
+
+// addsNothingTo reports whether a kill or pause is in vain on a node that an earlier one has stopped. It is not if it
+// kills a paused node, or starts later in order to prolong the same fault.
+func (f *Fault) addsNothingTo(earlier *Fault) bool {
+	if f.Kind != earlier.Kind {
+		return f.Kind == Pause
+	}
+	prolongs := f.At > earlier.At && f.writtenEnd() > earlier.writtenEnd()
+	return !prolongs
 }
 
 // release undoes hold.
-func (s *stops) release(nodes []string) {
+func (s *stops) release(f *Fault, nodes []string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, node := range nodes {
-		s.holds[node]--
+		s.holds[node] = slices.DeleteFunc(s.holds[node], func(other *Fault) bool { return other == f })
 	}
 }
 
@@ -78,5 +89,5 @@ func (s *stops) restart(ctx context.Context, nodes []string, start func(context.
 
 // unheld returns those of the nodes that no fault stops. The caller must hold s.mu.
 func (s *stops) unheld(nodes []string) []string {
-	return slices.DeleteFunc(slices.Clone(nodes), func(node string) bool { return s.holds[node] > 0 })
+	return slices.DeleteFunc(slices.Clone(nodes), func(node string) bool { return len(s.holds[node]) > 0 })
 }

@@ -58,7 +58,7 @@ func (t *Tally) AddSeed(seed uint64, r *Report, problem string, took time.Durati
 
 	if r != nil {
 		for _, a := range r.Faults {
-			if a.Error == "" {
+			if a.ran() {
 				t.FaultsByKind[a.Fault.Kind]++
 			}
 		}

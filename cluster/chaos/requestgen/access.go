@@ -54,7 +54,7 @@ func (b *builder) addGrant() {
 
 func (b *builder) addRetirement() {
 	b.Account = b.retiringAccount()
-	b.Input["KeyId"] = b.keyARN(b.Region)
+	b.Input["KeyId"] = b.key.arnIn(b.Region)
 	if b.unusual(0.5) {
 		b.Input = object{"GrantToken": b.saved("GrantToken")}
 	}

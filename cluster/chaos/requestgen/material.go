@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"encoding/base64"
 	"fmt"
+	"maps"
 	"time"
 
 	"github.com/meridian-kms/meridian/cluster/internal/keyimport"
@@ -13,6 +14,9 @@ import (
 )
 
 const day = 24 * time.Hour
+
+// wrappingParameters are those of GetParametersForImport.
+var wrappingParameters = object{"WrappingAlgorithm": "RSAES_OAEP_SHA_256", "WrappingKeySpec": "RSA_2048"}
 
 // chooseMaterial returns the number of the material to import. Number 0 is the one that [Generator.Create] imports.
 func (b *builder) chooseMaterial() int {
@@ -38,7 +42,8 @@ func (b *builder) importMaterial(ctx context.Context, n int) Response {
 	expires := b.unusual(0.3) || (hasVariant && b.chance(0.15))
 	parameters := b.key.importParameters(b.Region)
 	if !parameters.OK || expires || b.unusual(0.8) {
-		in := object{"KeyId": b.key.ID, "WrappingAlgorithm": "RSAES_OAEP_SHA_256", "WrappingKeySpec": "RSA_2048"}
+		in := object{"KeyId": b.key.ID}
+		maps.Copy(in, wrappingParameters)
 		parameters = b.g.Send(ctx, Request{b.Account, b.Region, "GetParametersForImport", in})
 		if !parameters.OK {
 			return parameters

@@ -70,6 +70,8 @@ type Step struct {
 	Guest     bool   // the caller is the key's guest
 	Text      string // for descriptions, tag values and statement IDs; letters, digits and spaces
 	Plaintext []byte // for Encrypt
+	Tag       string // the tag key to set or remove; if empty, the seed chooses one
+	To        *Key   // the destination of ReEncrypt; if nil, the key itself
 	Pick      int    // selects a saved ciphertext, signature or grant; 0 is the latest
 	Seed      uint64 // decides the generator's choices
 	Variant   Variant
@@ -87,6 +89,9 @@ const (
 	AnyMaterial                       // ImportKeyMaterial: any material that was added
 	WithSettings                      // CreateKey, ReplicateKey: a description, tags and a policy
 	OneKey                            // ListAliases: only the key's aliases
+	NamedKey                          // Decrypt, ReEncrypt: the request names the ciphertext's key
+	Mismatch                          // Decrypt, ReEncrypt, Verify, VerifyMac: another context or message
+	DryRun                            // any operation that has this parameter
 )
 
 // maxPages limits the requests for one list, which is long in a cluster that has other keys.
@@ -108,6 +113,9 @@ func (g *Generator) Do(ctx context.Context, k *Key, s Step) Response {
 		return b.importMaterial(ctx, b.chooseMaterial())
 	}
 	b.addParameters()
+	if s.Variant == DryRun {
+		b.Input["DryRun"] = true
+	}
 	var response Response
 	for range maxPages {
 		response = b.send(ctx)
@@ -147,7 +155,7 @@ func (g *Generator) Create(ctx context.Context, spec Spec, s Step, replicas ...s
 		if spec.MultiRegion && region != s.Region && !b.unusual(0.3) {
 			b.Input = object{"KeyId": k.ID, "ReplicaRegion": region}
 			if b.prefersARN() {
-				b.Input["KeyId"] = b.keyARN(s.Region)
+				b.Input["KeyId"] = b.key.arnIn(s.Region)
 			}
 			g.Send(ctx, Request{spec.Account, s.Region, "ReplicateKey", b.Input})
 		}
@@ -193,9 +201,10 @@ func (b *builder) send(ctx context.Context) Response {
 		return response
 	}
 	b.key.observePrimary(b.Request, response)
-	// An alias may name another key, whose ciphertext is a mistake in a request for this one.
+	// Another key's ciphertext is a mistake in a request for this one.
 	name, _ := b.Input["KeyId"].(string)
-	if !strings.Contains(name, "alias/") || b.g.Unusual {
+	isOfOtherKey := strings.Contains(name, "alias/") || b.step.To != nil
+	if !isOfOtherKey || b.g.Unusual {
 		b.key.saveOutputs(response)
 	}
 	if b.Operation == "CreateGrant" {

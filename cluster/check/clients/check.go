@@ -196,12 +196,21 @@ func All(h *history.History, o Options) []Verdict {
 		if v.OK() && v.Checked == 0 {
 			v.Notes = append(v.Notes, "skipped: "+skipReasons[name])
 		}
+		if name == linearizable && v.OK() && lacksHits(h) {
+			v.Undecided = history.HitsMissed
+		}
 		verdicts = append(verdicts, v)
 	}
 	if v := checkLogged(h); len(v.Writes) > 0 {
 		verdicts = append(verdicts, v)
 	}
 	return verdicts
+}
+
+// lacksHits reports whether a fault rule may have hit requests of which the recording does not say so.
+func lacksHits(h *history.History) bool {
+	c := newConditions(h)
+	return c.missedHits && len(c.rules) > 0
 }
 
 // Join appends others to verdicts, but keeps "logged" after them, so that no position depends on whether there were

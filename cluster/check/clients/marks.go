@@ -62,8 +62,9 @@ type conditions struct {
 	// identifiesWrites is set if it also has the request IDs of writes, and the spec and usage that CreateKey asks for.
 	identifiesWrites bool
 
-	atGateway bool      // the gateway made the recording, and so marked what fault rules made up
-	began     time.Time // the wall-clock time of its start, if it is known
+	knowsHits  bool      // the recording shows which responses fault rules made up
+	missedHits bool      // it should, but may lack some
+	began      time.Time // the wall-clock time of its start, if it is known
 	// unmarked is set for a recording of an earlier release, which says nothing of lag or of the
 	// cluster's consistency level. A history that was written by hand has neither flag.
 	unmarked bool
@@ -104,18 +105,23 @@ func newConditions(h *history.History) *conditions {
 	c.identifiesWrites = h.Header.Detail > history.Detail+1
 	// A recording of an earlier release has a description (About) but no detail level, and lacks most marks.
 	c.unmarked = !c.detailed && h.Header.About != ""
-	c.atGateway = strings.HasPrefix(h.Header.About, "recorded at")
-	c.anyClient = c.unmarked && c.atGateway // its requests may have named any Region or account
+	atGateway := strings.HasPrefix(h.Header.About, "recorded at")
+	c.anyClient = c.unmarked && atGateway // its requests may have named any Region or account
 	for _, m := range h.Marks {
 		if m.Text == history.Quiet {
 			m.Since = cmp.Or(m.Since, m.At) // when the wait for convergence began
 			c.quiets = append(c.quiets, m)
 		}
+		c.missedHits = c.missedHits || m.Text == history.HitsMissed
 		if m.Scheduled != nil && m.Scheduled.Kind == "skew" { // the server cannot know of it
 			c.firstSkew = min(c.firstSkew, m.At)
 		}
 	}
+	c.knowsHits = atGateway || (h.Header.MarksHits && !c.missedHits)
 	for _, m := range h.Spans() { // the faults and operator actions, each with its start and end
+		if m.Kind == "request" && c.missedHits { // the rule may have hit any request
+			m.Kind = history.KindBypass
+		}
 		c.add(m)
 		if m.Kind == history.KindBypass && m.ID == 0 && m.Place == "" { // the history of faults is incomplete
 			c.assumeEveryFault(intervalOf(m), h.Entries)
@@ -186,7 +192,7 @@ func (c *conditions) add(m history.Mark) {
 	switch m.Kind {
 	case history.KindBypass, history.KindGap: // writes that the recorder did not see, which are no disturbance
 		c.bypasses = append(c.bypasses, m)
-		if m.ID != 0 { // or a fault rule, in a recording that clients made
+		if m.ID != 0 { // or a fault rule whose hits are unknown
 			c.rules = append(c.rules, span)
 		}
 		return

@@ -30,10 +30,10 @@ func (a *analysis) checkResponse(r *request) {
 	}
 }
 
-// mayBeMadeUp reports whether r is an error that a fault rule may have returned. Clients that make a recording cannot
-// tell those from the server's.
+// mayBeMadeUp reports whether r is an error that a fault rule may have returned, in a recording that does not show
+// which requests the rules hit.
 func (a *analysis) mayBeMadeUp(r *request) bool {
-	return !r.ok() && !a.atGateway && anyOverlaps(a.rules, r.interval())
+	return !r.ok() && !a.knowsHits && anyOverlaps(a.rules, r.interval())
 }
 
 // wrongKey checks that a response is about the key that its request names.

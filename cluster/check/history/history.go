@@ -43,6 +43,8 @@ type History struct {
 	// Stored holds the states of keys that the gateway read at the start and at the end. Each entry has the responses
 	// of all operations that read one key in one Region.
 	Stored []Entry
+
+	hits map[string][]Hit // by invocation; only while reading
 }
 
 // Header is the first line of a history file.
@@ -60,6 +62,8 @@ type Header struct {
 	NoShares bool `json:"noShares,omitempty"`
 	// NoGrantDelay is set if the cluster had no delay of grants, other than that of a lag profile.
 	NoGrantDelay bool `json:"noGrantDelay,omitempty"`
+	// MarksHits is set if clients made the recording, and it has a mark for each [Hit] unless one says [HitsMissed].
+	MarksHits bool `json:"marksHits,omitempty"`
 	// Continues is the previous part of the recording, if a restarted gateway wrote this one.
 	Continues *Part `json:"continues,omitempty"`
 }
@@ -101,7 +105,8 @@ type Entry struct {
 
 	// DefaultLevel is the cluster's consistency level, if it has one and the request names none.
 	DefaultLevel string `json:"defaultLevel,omitempty"`
-	// Invocation is equal for the attempts of one write, if a proxy recorded each attempt.
+	// Invocation is equal for the attempts of one write, if a proxy recorded each attempt. If a client recorded the
+	// request, it is the HMAC of the SDK's invocation ID.
 	Invocation string `json:"invocation,omitempty"`
 
 	// RequestID is set for a write, unless a client recorded it and got no response to its last attempt.
@@ -241,7 +246,7 @@ type line struct {
 
 // Read parses a history file. Parse errors include the line number.
 func Read(r io.Reader) (*History, error) {
-	h, n := &History{}, 0
+	h, n := &History{hits: map[string][]Hit{}}, 0
 	for text, err := range textfile.Lines(r, maxLine) {
 		n++
 		if err == nil && strings.TrimSpace(text) != "" {
@@ -254,6 +259,7 @@ func Read(r io.Reader) (*History, error) {
 	if h.Header.Format == 0 {
 		return nil, errors.New("the history is empty: expected a header line")
 	}
+	h.applyHits()
 	return h, nil
 }
 
@@ -275,6 +281,9 @@ func (h *History) add(text []byte, number int) error {
 			"a history line is either an API call or a marker, not both")
 	case l.Mark != nil && l.Stored != nil:
 		return h.addStored(*l.Stored, number)
+	case l.Mark != nil && l.Hit != nil:
+		h.hits[l.Hit.Invocation] = append(h.hits[l.Hit.Invocation], *l.Hit)
+		return nil
 	case l.Mark != nil:
 		if l.Scheduled == nil {
 			l.Scheduled = parseScheduled(l.Mark)
@@ -291,12 +300,16 @@ func (h *History) add(text []byte, number int) error {
 		return err
 	}
 	l.Entry.Line = number
-	if l.Entry.synthetic() { // a fault rule made up the response
-		h.Injected = append(h.Injected, *l.Entry)
-	} else {
-		h.Entries = append(h.Entries, *l.Entry)
-	}
+	h.addEntry(*l.Entry)
 	return nil
+}
+
+func (h *History) addEntry(e Entry) {
+	if e.synthetic() { // a fault rule made up the response
+		h.Injected = append(h.Injected, e)
+	} else {
+		h.Entries = append(h.Entries, e)
+	}
 }
 
 // synthetic reports whether a fault rule replaced the server's response. A delayed request and one

@@ -41,6 +41,7 @@ type Mark struct {
 	// Log is what the event log of Place held, after the time At, of the writes that ended between Since and At.
 	Log *writelog.Read `json:"log,omitempty"`
 
+	Hit    *Hit   `json:"hit,omitempty"`    // [Read] applies it to its request, and drops the mark
 	Stored *Entry `json:"stored,omitempty"` // [Read] moves it to [History.Stored], and drops the mark
 	Caveat bool   `json:"caveat,omitempty"` // Text says what cannot be judged
 	Direct uint64 `json:"direct,omitempty"` // the number of requests that went to the nodes' own ports

@@ -52,7 +52,7 @@ func (r *Recorder) Middleware(c Client) func(*middleware.Stack) error {
 			}
 		}
 		var e Entry // the SDK builds a stack for each request
-		if err := stack.Deserialize.Add(identifyAttempts(&e), middleware.After); err != nil {
+		if err := stack.Deserialize.Add(r.identifyAttempts(&e), middleware.After); err != nil {
 			return err
 		}
 		// The Initialize step runs once per request, outside the SDK's retry loop.

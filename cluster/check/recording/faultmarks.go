@@ -2,15 +2,10 @@ package recording
 
 import (
 	"fmt"
-	"net/http"
-	"slices"
-	"strings"
 	"time"
 
 	"github.com/meridian-kms/meridian/cluster/check/history"
 	"github.com/meridian-kms/meridian/cluster/internal/faults/faultlog"
-	"github.com/meridian-kms/meridian/cluster/internal/faults/rules"
-	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 	"github.com/meridian-kms/meridian/region/peer/fault"
 )
 
@@ -23,10 +18,6 @@ const slack = int64(100 * time.Microsecond)
 // A FaultMarker marks the faults and operator actions that overlap one recording. It is not safe for
 // concurrent use.
 type FaultMarker struct {
-	// AtClients is set if clients make the recording. They cannot tell a response that a fault rule has
-	// made up from a real one, so such a rule counts as a gap in the recording.
-	AtClients bool
-
 	log     *faultlog.Log
 	rec     *history.Recorder
 	marked  map[uint64]progress // by the sequence number of the fault log's entry
@@ -122,23 +113,5 @@ func (w *FaultMarker) beginning(e *faultlog.Entry) history.Mark {
 	if e.Kind == faultlog.Clock {
 		m.By = e.Span
 	}
-	if w.AtClients && e.Request != nil && misleads(e.Request) {
-		m.Kind = history.KindBypass
-	}
 	return m
-}
-
-// misleads reports whether a rule can make a response, or a retried write, look like a violation.
-func misleads(r *rules.Rule) bool {
-	switch r.Effect {
-	case rules.Error:
-		apiErr := kmsapi.Error{Code: r.Error}
-		return r.Error != "" && apiErr.StatusCode() < http.StatusInternalServerError
-	case rules.LostResponse:
-		return r.Operation == "" || slices.ContainsFunc(strings.Split(r.Operation, ","), func(name string) bool {
-			op, ok := kmsapi.Lookup(strings.TrimSpace(name))
-			return !ok || op.Mutating()
-		})
-	}
-	return false
 }

@@ -31,7 +31,6 @@ func TestMarks(t *testing.T) {
 			t.Fatal(err)
 		}
 		w := recording.NewFaultMarker(log, rec)
-		w.AtClients = true
 		time.Sleep(time.Second)
 		end := log.During(faultlog.Action(faultlog.Reset, "", "reset"))
 		w.Write()
@@ -53,7 +52,7 @@ func TestMarks(t *testing.T) {
 			got = append(got, fmt.Sprintf("%s %q %d-%d %t", m.Kind, m.Place, m.At/1e9, m.Until/1e9, m.Failed))
 		}
 		want := []string{
-			`fence "us-east-1" 0-0 false`, `recover "eu-west-1" 0-0 false`, `bypass "" 0-2 false`, `reset "" 1-2 true`,
+			`fence "us-east-1" 0-0 false`, `recover "eu-west-1" 0-0 false`, `request "" 0-2 false`, `reset "" 1-2 true`,
 		}
 		if !slices.Equal(got, want) {
 			t.Errorf("got %q, want %q", got, want)

@@ -53,7 +53,8 @@ func (r *run) verifyLogs(ctx context.Context) clients.Verdict {
 	return v
 }
 
-// describeProblems returns a violation with a node's name, its first problem, and the keys that its problems concern.
+// describeProblems returns a violation with a node's name, its first problem, the first row of its state that
+// differs, and the keys that its problems concern.
 func (r *run) describeProblems(
 	ctx context.Context, c *operate.Cluster, n view.NodeVerification,
 ) (string, *diagnosis.Subject) {
@@ -63,6 +64,15 @@ func (r *run) describeProblems(
 	}
 	subject := &diagnosis.Subject{Nodes: append([]string{n.Name}, first.Disputants...)}
 	text := n.Name + ": " + first.String()
+
+	// A digest does not say what differs, and the other keys of its log record are innocent.
+	rows := slices.DeleteFunc(slices.Clone(n.Findings), func(p diagnosis.Problem) bool { return p.Row == "" })
+	if len(rows) > 0 {
+		n.Findings = rows
+	}
+	if len(rows) > 0 && first.Row == "" {
+		text += "; " + rows[0].Text
+	}
 
 	var named []string
 	for _, id := range keysOfProblems(ctx, c, n) {

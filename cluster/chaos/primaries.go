@@ -27,12 +27,12 @@ import (
 var errNoOwnKey = errors.New("with --running, it changes only the multi-Region keys that the run has created, " +
 	"and there are none: omit --running, so that the run gets a cluster of its own")
 
+// ChangesKeys reports whether faults of the kind change each multi-Region key, which cannot be undone.
+func (k Kind) ChangesKeys() bool { return k == Rotate || k == MovePrimary }
+
 // ownsKey reports whether the run has created a key in a cluster that the user keeps. A rotation cannot be undone, so
 // the faults leave all other keys alone.
 func (r *run) ownsKey(key view.KeyRow) bool {
-	if r.Drive != nil { // the program's keys are the new ones
-		return !r.Existing.MayHave(key.Key, key.Primary)
-	}
 	holdsKey := func(s *slot) bool {
 		current := s.currentKey()
 		return current != nil && current.ID == key.Key

@@ -79,6 +79,8 @@ func (r *run) tour(ctx context.Context) {
 				name:        name,
 				random:      rand.New(rand.NewPCG(random.Uint64(), 0)),
 			}
+			t.generator.Steady = true
+			t.generator.Unpaged = true
 			t.spec.Account = t.generator.Accounts[random.IntN(2)]
 			if role == singleRegionRole || role == lonePrimaryRole {
 				t.loseResponses(1, func() {}) // so that the Region must recognize a retry of each write
@@ -134,23 +136,27 @@ func (t *tourist) travel(ctx context.Context) {
 		return
 	}
 	on, off := tourOperations(t.spec.Kind.Suits)
+	all := slices.Concat(on, off)
 	const owner, guest = false, true
 
 	t.enter(ctx, enabled)
-	t.sendAll(ctx, slices.Concat(on, off), guest) // before a policy or grant lets it in
-
-	// The enabled state comes last, so that a lone primary stays alone, and the final reads can use the key.
-	states := []string{pendingDeletion, disabled, enabled}
+	t.sendAll(ctx, all, guest) // before a grant lets it in
+	unusable := []string{pendingDeletion, disabled}
 	if t.spec.Kind == requestgen.Imported {
-		states = append([]string{pendingImport}, states...)
+		unusable = append(unusable, pendingImport)
 	}
-	for _, state := range states {
+	for _, state := range unusable {
 		t.enter(ctx, state)
-		for _, operations := range [][]*kmsapi.Operation{on, off} {
-			t.sendAll(ctx, operations, owner, guest)
-			if state == enabled {
-				t.readEverywhere(ctx)
-			}
+		t.sendAll(ctx, all, owner)
+	}
+
+	// This comes last, so that a lone primary has stayed alone, and the final reads can use the key.
+	t.enter(ctx, enabled)
+	for _, operations := range [][]*kmsapi.Operation{on, off} {
+		t.sendAll(ctx, operations, owner)
+		if t.spec.Kind == requestgen.Symmetric { // it has got all the settings
+			t.readEverywhere(ctx)
+			t.sendAll(ctx, operations, guest)
 		}
 	}
 
@@ -203,22 +209,23 @@ func (t *tourist) step(operation string) requestgen.Step {
 		Alias:     "alias/" + strings.ReplaceAll(t.name, " ", "-"),
 		Text:      fmt.Sprintf("%s step %x", t.name, seed),
 		Plaintext: []byte(t.name),
-		Tag:       "tag-0",
 		Seed:      seed,
 	}
 }
 
-// sendAll sends each variant of the operations, once for each value of [requestgen.Step.Guest].
-func (t *tourist) sendAll(ctx context.Context, operations []*kmsapi.Operation, asGuest ...bool) {
+// sendAll sends the operations as the key's owner or its guest. The owner of an enabled key sends all their variants.
+func (t *tourist) sendAll(ctx context.Context, operations []*kmsapi.Operation, asGuest bool) {
 	for _, op := range operations {
-		for _, guest := range asGuest {
-			for _, variant := range requestgen.Variants(op) {
-				t.supply(ctx, op.Name)
-				step := t.step(op.Name)
-				step.Guest = guest
-				step.Variant = variant
-				t.do(ctx, step)
+		for _, variant := range requestgen.Variants(op) {
+			findsKey := variant == 0 || variant == requestgen.NamedKey // in a way of its own, which has its own checks
+			if !findsKey && (asGuest || t.state != enabled) {
+				continue
 			}
+			t.supply(ctx, op.Name)
+			step := t.step(op.Name)
+			step.Guest = asGuest
+			step.Variant = variant
+			t.do(ctx, step)
 		}
 		if op.Name == "ReEncrypt" {
 			t.reEncryptAcross(ctx)
@@ -315,7 +322,8 @@ func (t *tourist) giveUp(reason string) {
 	}
 }
 
-// readEverywhere reads the key's settings in every Region, and uses it there.
+// readEverywhere reads the key's settings in every Region, and uses it there. The guest shows whether a grant
+// applies.
 func (t *tourist) readEverywhere(ctx context.Context) {
 	for _, region := range t.regions {
 		if !t.readProperties(ctx, region, t.key) {
@@ -324,6 +332,7 @@ func (t *tourist) readEverywhere(ctx context.Context) {
 		for _, operation := range []string{"GetKeyRotationStatus", "ListKeyRotations", "Decrypt"} {
 			t.generator.Do(ctx, t.key, requestgen.Step{Operation: operation, Region: region})
 		}
+		t.generator.Do(ctx, t.key, requestgen.Step{Operation: "DescribeKey", Region: region, Guest: true})
 	}
 }
 

@@ -129,7 +129,7 @@ func (a *app) searchRealSeeds(ctx context.Context, o *chaosFlags, play seedPlaye
 	return err
 }
 
-// writeJUnit writes the report of a search, if --junit asks for one.
+// writeJUnit writes the JUnit report, if --junit asks for one.
 func (o *chaosFlags) writeJUnit(t *chaos.Tally) error {
 	if o.junit == "" {
 		return nil
@@ -142,14 +142,14 @@ func (s *seedSearch) add(report *chaos.Report, err error) (outcome string) {
 	seed := s.Next
 	s.Next++
 	if report == nil {
-		s.Problems[seed] = message(err)
+		s.Problems[seed] = problemOf(nil, err)
 		return "has no result"
 	}
 	s.Seeds++
 	s.Calls += report.Calls
 	s.Faults += report.Worked
 
-	if problem := firstProblem(report); problem != "" {
+	if problem := problemOf(report, nil); problem != "" {
 		s.Problems[seed] = problem
 		s.Failure = cmp.Or(s.Failure, report)
 	}
@@ -159,8 +159,11 @@ func (s *seedSearch) add(report *chaos.Report, err error) (outcome string) {
 	return report.Word()
 }
 
-// firstProblem returns why a run did not pass, or "" if it did.
-func firstProblem(r *chaos.Report) string {
+// problemOf returns why a run did not pass, or "" if it did. The run has a report, or else an error.
+func problemOf(r *chaos.Report, err error) string {
+	if r == nil {
+		return message(err)
+	}
 	for _, v := range r.Verdicts {
 		if v.Violation != "" {
 			return v.Judge + ": " + v.Violation

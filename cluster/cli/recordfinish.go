@@ -44,10 +44,10 @@ func (a *app) recordFinish() *cobra.Command {
 		Long: `Waits for convergence, stops the recording that was started with FILE, and checks it. The test
 libraries end a consistency check with this command. Unless the check passes, it first prints why, writes
 FILE.html and, if the nodes are separate processes, copies their logs to the directory FILE.logs.
-After a violation, FILE.events has the Regions' events of the violated keys. A panic that has
-stopped no node only prints a warning.
+After a violation, FILE.events has the Regions' events of the violated keys. A recovered
+panic only prints a warning.
 
-Exit codes: 1 a violation was found, or a node stopped by itself; 3 the Regions did not converge, the
+Exit codes: 1 a violation was found, or a process crashed; 3 the Regions did not converge, the
 recording is incomplete, a checker timed out, or nothing was judged.`,
 		Example: `  meridian heal --all && meridian record finish run.jsonl`,
 		Args:    exactly(1),
@@ -131,8 +131,8 @@ func (a *app) finishRecording(ctx context.Context, c *client.Client, file string
 	return result
 }
 
-// checkExits returns a verdict for each node that has stopped by itself since the given time, or whose log cannot be
-// read. Its notes are the end of that log. The caveats name the nodes that have no log here.
+// checkExits returns a verdict for each process that has stopped by itself since the given time, or whose log cannot
+// be read. Its notes are the end of that log. The caveats name the nodes that have no log here.
 func checkExits(c *client.Client, since time.Time) (verdicts []clients.Verdict, caveats []string) {
 	faults, err := faultlog.Open(c.Dir, nil).Read()
 	if err != nil {
@@ -148,12 +148,13 @@ func checkExits(c *client.Client, since time.Time) (verdicts []clients.Verdict, 
 			verdicts = append(verdicts, v)
 		}
 	}
-	return verdicts, caveats
+	crashes, _ := exits.CheckServices(c.Dir, since)
+	return append(verdicts, crashes...), caveats
 }
 
-// panicWarnings describes the panics since the given time that have stopped no node, and so do not fail the check.
+// panicWarnings describes the recovered panics since the given time, which do not fail the check.
 func panicWarnings(c *client.Client, since time.Time) (warnings []string) {
-	verdicts := exits.CheckServices(c.Dir, since)
+	_, verdicts := exits.CheckServices(c.Dir, since)
 	nodes, _ := nodelog.Nodes(c.Dir, c.File, faultlog.History{}, since) // checkExits names the missing ones
 	for _, node := range nodes {
 		verdicts = append(verdicts, exits.CheckRecovered(c.Dir, node, since))

@@ -1,6 +1,7 @@
 package survival
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -19,7 +20,18 @@ type Coverage struct {
 	Planned int `json:"planned"`
 	Ran     int `json:"ran"`
 	Met     int `json:"met"`
+
+	seen Result // replaces Survived in text, unless a load or a check has verified the program's work
 }
+
+// What the requests alone show of a kind of fault that the program has survived.
+const (
+	retried   Result = "retried" // a request followed each failed one, in any Region
+	noFailure Result = "no-failure"
+)
+
+// label returns the name of the result in text.
+func (c Coverage) label() Result { return cmp.Or(c.seen, c.Result) }
 
 // A Result is the outcome for one kind of fault.
 type Result string
@@ -70,7 +82,7 @@ func (r *Report) coverage(o *Options) []Coverage {
 func (r *Report) coverageOf(f chaos.Fault, o *Options) Coverage {
 	c := Coverage{Name: kindName(f)}
 	left := isOutage(f) && r.left[impaired(f)]
-	var failed, workedElsewhere bool
+	var failed, workedElsewhere, failedRequest bool
 	var givenUp int
 	var moved *Impact // the slowest failover
 	for n := range r.Faults {
@@ -85,12 +97,13 @@ func (r *Report) coverageOf(f chaos.Fault, o *Options) Coverage {
 		c.Met++
 		failed = failed || i.Deciding || r.tooLong(i, o)
 		workedElsewhere = workedElsewhere || (isOutage(f) && r.trace.workedElsewhere(i))
+		failedRequest = failedRequest || i.lastFailure != nil
 		givenUp += i.GivenUp
 		if i.Failover.succeeded() && (moved == nil || i.Failover.Seconds > moved.Failover.Seconds) {
 			moved = i
 		}
 	}
-	explained := r.Verdict == Passed || r.failure.deciding != nil
+	explained := r.Verdict == Passed || r.onlyGaveUp(o) || r.failure.deciding != nil
 	switch {
 	case c.Met == 0 && left:
 		c.Result, c.Detail = NotTested, "the program did not return to that Region"
@@ -111,12 +124,22 @@ func (r *Report) coverageOf(f chaos.Fault, o *Options) Coverage {
 	default:
 		c.Result = WaitedOut
 	}
+
+	if c.Result == Survived && !o.verifiesWork() {
+		c.seen = noFailure
+		if failedRequest {
+			c.seen = retried
+		}
+	}
 	return c
 }
 
+// onlyGaveUp reports whether the run is inconclusive because of the calls that the program has given up.
+func (r *Report) onlyGaveUp(o *Options) bool { return r.Problem != "" && r.Problem == r.abandonedWork(o) }
+
 // coverageFacts returns a fact for each result.
 func (r *Report) coverageFacts() (facts report.Facts) {
-	for _, result := range []Result{Survived, WaitedOut, GaveUp, OnlyMet, Failed, NotTested} {
+	for _, result := range []Result{Survived, retried, noFailure, WaitedOut, GaveUp, OnlyMet, Failed, NotTested} {
 		if lines := r.coverageLines(result); lines != nil {
 			heading := strings.ToUpper(string(result[:1])) + strings.ReplaceAll(string(result[1:]), "-", " ")
 			facts = append(facts, report.Fact{Name: heading, Value: strings.Join(lines, "\n")})
@@ -129,7 +152,7 @@ func (r *Report) coverageFacts() (facts report.Facts) {
 func (r *Report) coverageLines(result Result) (texts []string) {
 	var lines []Coverage
 	for _, c := range r.Coverage {
-		if c.Result == result {
+		if c.label() == result {
 			c.Name = plainName(c.Name)
 			lines = addToLines(lines, c)
 		}
@@ -160,5 +183,5 @@ func addToLines(lines []Coverage, c Coverage) []Coverage {
 
 // text describes the result in a few words.
 func (c Coverage) text() string {
-	return strings.TrimSuffix(strings.ReplaceAll(string(c.Result), "-", " ")+": "+c.Detail, ": ")
+	return strings.TrimSuffix(strings.ReplaceAll(string(c.label()), "-", " ")+": "+c.Detail, ": ")
 }

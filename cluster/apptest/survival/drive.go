@@ -1,6 +1,7 @@
 package survival
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -147,7 +148,7 @@ func (r *run) injectFaults(ctx context.Context, t *tracker, disarm func(n int), 
 		if generated { // held outages have moved it
 			a.Fault.At = (begin - shift).Truncate(scheduleStep)
 		} else if a.Error == "" {
-			a.Error = a.Displaced
+			a.Error = cmp.Or(a.Idle, a.Displaced)
 		}
 		return injection{Fault: a.Fault, begin: begin, undoing: min(begin+f.For, end), end: end, err: a.Error}
 	}

@@ -86,7 +86,7 @@ func isRule(f chaos.Fault) bool { return faultspec.Lookup(string(f.Kind)).IsRule
 
 // changesKeys reports whether a fault can make a Region reject a request that it has served before.
 func changesKeys(f chaos.Fault) bool {
-	return slices.Contains([]chaos.Kind{chaos.Rotate, chaos.MovePrimary, chaos.Clock}, f.Kind)
+	return f.Kind.ChangesKeys() || f.Kind == chaos.Clock
 }
 
 // formOf describes what a client sees during an outage.

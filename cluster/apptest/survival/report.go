@@ -217,7 +217,7 @@ func (r *Report) requestsText() string {
 		text += fmt.Sprintf("; %d more were not observed", r.Missed)
 	}
 	if slices.ContainsFunc(r.Faults, func(i Impact) bool { return i.retried > 0 && i.lastFailure.invocation == 0 }) {
-		text += "\nthey have no invocation IDs, so a new call after a failed one counts as its retry"
+		text += "\nthey have no invocation IDs, so an identical call after a failed one counts as its retry"
 	}
 	return text
 }

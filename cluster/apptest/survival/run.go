@@ -21,7 +21,6 @@ import (
 	"github.com/meridian-kms/meridian/cluster/check/recording"
 	"github.com/meridian-kms/meridian/cluster/gateway/recorder"
 	"github.com/meridian-kms/meridian/cluster/internal/tfguard"
-	"github.com/meridian-kms/meridian/cluster/internal/userkeys"
 	"github.com/meridian-kms/meridian/cluster/operate"
 	"github.com/meridian-kms/meridian/cluster/operate/controlapi"
 	"github.com/meridian-kms/meridian/cluster/operate/seed"
@@ -71,8 +70,6 @@ type Options struct {
 	Flags, ScheduleFlags []string
 	Version              string
 	Note                 func(format string, args ...any)
-
-	existing *userkeys.Inventory // the keys of Running before any seeding, setup or rerun
 }
 
 // A SetupError is the error of a chaos run whose built-in load could not begin.
@@ -100,9 +97,6 @@ type run struct {
 // Run tests the command. The report has the verdict, even if ctx is canceled. An error means that the
 // test could not be set up.
 func Run(ctx context.Context, o Options) (*Report, error) {
-	if o.Running != nil {
-		o.existing = userkeys.NewInventory(ctx, o.Running.Client())
-	}
 	r, err := runOnce(ctx, o)
 	if err == nil && ctx.Err() == nil && r.leftBeforeOutage(&o) {
 		o.Note("the command left its Region before any outage, so running it again without faults at its start")
@@ -261,7 +255,6 @@ func (r *run) test(ctx context.Context) (err error) {
 		Schedule: append(chaos.Schedule{}, r.Schedule...), // only to be validated; nil would generate one
 		Lag:      r.Lag,
 		Kept:     r.Running != nil,
-		Existing: r.existing,
 		History:  history,
 		Version:  r.Version,
 		Note:     r.Note,

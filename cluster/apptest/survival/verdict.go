@@ -106,11 +106,7 @@ func (r *Report) passedSummary(o *Options) string {
 		summary += fmt.Sprintf(", but has no timeout within %v", o.hangLimit())
 	}
 	if r.GivenUp > 0 {
-		remedy := "a short --max-outage or a stricter load"
-		if o.MaxOutage > 0 {
-			remedy = "a load or a check that notices"
-		}
-		summary += fmt.Sprintf(". It gave up %s; to make that fail, use %s", view.Count(r.GivenUp, "call"), remedy)
+		summary += fmt.Sprintf(". It gave up %s, which no load or check noticed", view.Count(r.GivenUp, "call"))
 	}
 	return summary + r.outagesThat(NotTested, "Not tested") + r.untestedOperations(o)
 }
@@ -263,7 +259,19 @@ func (r *Report) outlasted(region string) bool {
 // didWithout reports whether the program has done its work while a Region was down, without a failover. Its requests
 // and its exit code cannot show that: those of a cache are the same as those of a worker that backs off.
 func (r *Report) didWithout(o *Options, region string) bool {
-	return r.outlasted(region) && (o.Load != "" || o.Check != "")
+	return r.outlasted(region) && o.verifiesWork()
+}
+
+// verifiesWork reports whether a pass shows that the program has done its work. Its requests alone cannot.
+func (o *Options) verifiesWork() bool { return o.Load != "" || o.Check != "" }
+
+// abandonedWork complains of calls that the program has given up, unless a load or a check has verified its work.
+func (r *Report) abandonedWork(o *Options) string {
+	if r.GivenUp == 0 || o.verifiesWork() {
+		return ""
+	}
+	return fmt.Sprintf("the command gave up %s, and nothing shows that its work was done; "+
+		"retry each call, or verify the work with --check or --load", view.Count(r.GivenUp, "call"))
 }
 
 // unverifiedWork complains of a program that has outlasted an outage, but has neither a load nor a check.
@@ -374,7 +382,7 @@ func (r *Report) problem(o *Options) string {
 	case o.MaxOutage > 0 && r.Missed > 0:
 		return fmt.Sprintf("%d requests were not observed, so --max-outage cannot be judged; send fewer", r.Missed)
 	}
-	return cmp.Or(r.untestedRegion(o), r.unprovedFailover(o), r.harmless(o))
+	return cmp.Or(r.untestedRegion(o), r.unprovedFailover(o), r.abandonedWork(o), r.harmless(o))
 }
 
 // untestedRegion complains of a Region in --survive-outage during whose outages the program sent no request.

@@ -39,7 +39,7 @@ func (b *builder) retiringAccount() string {
 
 func (b *builder) addGrant() {
 	in := b.Input
-	if b.chance(0.15) { // as for an application in the owner's account
+	if !b.g.Steady && b.chance(0.15) { // as for an application in the owner's account
 		in["GranteePrincipal"] = b.principal(b.key.Account, "role/app")
 		in["Operations"] = []string{"Decrypt"}
 		return
@@ -81,7 +81,7 @@ func (b *builder) policy() string {
 		}
 	} else {
 		statements = []string{statement(sid, "Allow", `{"AWS":"`+owner+`"}`, `"kms:*"`, "")}
-		if effect := oneOf(b, "Allow", "Deny", ""); effect != "" {
+		if effect := oneOf(b, "Allow", "Deny", ""); effect != "" && !b.g.Steady {
 			const actions = `["kms:DescribeKey","kms:Encrypt"]`
 			statements = append(statements, statement("guest", effect, `{"AWS":"`+guest+`"}`, actions, ""))
 		}

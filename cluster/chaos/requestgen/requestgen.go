@@ -50,6 +50,9 @@ type Generator struct {
 	ByARN float64
 	// Unpaged leaves out the page size, so that a short list is one response.
 	Unpaged bool
+	// Steady leaves out the choices that make a step miss what an earlier one has set up. All steps use one tag key,
+	// every grant is for the guest and is removed only once, and no policy mentions the guest.
+	Steady bool
 	// ChangeLists asks for short pages, and creates or deletes an item between two of them.
 	ChangeLists bool
 	// Canary begins every plaintext and all imported key material, so that a search finds their leaks. It has at most
@@ -70,7 +73,6 @@ type Step struct {
 	Guest     bool   // the caller is the key's guest
 	Text      string // for descriptions, tag values and statement IDs; letters, digits and spaces
 	Plaintext []byte // for Encrypt
-	Tag       string // the tag key to set or remove; if empty, the seed chooses one
 	To        *Key   // the destination of ReEncrypt; if nil, the key itself
 	Pick      int    // selects a saved ciphertext, signature or grant; 0 is the latest
 	Seed      uint64 // decides the generator's choices
@@ -211,7 +213,7 @@ func (b *builder) send(ctx context.Context) Response {
 		b.key.noteGrant(response.Text("GrantId"), b.Region)
 	}
 	removesGrant := b.Operation == "RevokeGrant" || b.Operation == "RetireGrant"
-	if removesGrant && b.chance(0.75) { // a few stay, so that some requests name a grant that is gone
+	if removesGrant && (b.g.Steady || b.chance(0.75)) { // a few stay, so that some requests name a grant that is gone
 		id, _ := b.Input["GrantId"].(string)
 		b.key.forget("GrantId", id)
 	}

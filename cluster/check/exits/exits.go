@@ -1,7 +1,7 @@
 // Package exits is the checker "exits" for real processes: no node stops by itself, and no process panics.
 //
-// A test of Meridian fails for all of these. A test of a user's program fails only for what [Check] finds, and shows
-// the rest as a [Warning].
+// A test of Meridian fails for all of these. The consistency check of a user's test fails for any crash, and the test of
+// a user's program only for that of a node. They show the rest as a [Warning].
 package exits
 
 import (
@@ -33,26 +33,22 @@ func CheckRecovered(dir layout.Dir, node string, since time.Time) clients.Verdic
 
 // CheckServices returns a verdict for the first runtime crash and the first recovered panic of the gateway and of the
 // supervisor since the given time, and for a log that cannot be read.
-func CheckServices(dir layout.Dir, since time.Time) []clients.Verdict {
-	var verdicts []clients.Verdict
+func CheckServices(dir layout.Dir, since time.Time) (crashes, panics []clients.Verdict) {
 	supervisor, supervised := process.Supervisor(dir).Find()
+	checkLog := func(name, log string, alive bool) {
+		s := subject{name, "process"}
+		if !supervisor.Shared { // `meridian serve` still runs, and its log also has the output of the user's scripts
+			crashes = append(crashes, s.crashVerdict(nodelog.FirstRuntimeCrashIn(log, alive, since)))
+		}
+		panics = append(panics, s.panicVerdict(nodelog.FirstPanicIn(log, since)))
+	}
 	if supervisor.Shared {
-		// `meridian serve` still runs, so it has not crashed. Its log also has the output of the user's scripts.
-		server := subject{"the server", "process"}
-		verdicts = append(verdicts, server.panicVerdict(nodelog.FirstPanicIn(dir.SupervisorLog(), since)))
+		checkLog("the server", dir.SupervisorLog(), supervised)
 	} else {
-		verdicts = append(verdicts, checkLog("the gateway", dir.GatewayLog(), process.Gateway(dir).Alive(), since)...)
-		verdicts = append(verdicts, checkLog("the supervisor", dir.SupervisorLog(), supervised, since)...)
+		checkLog("the gateway", dir.GatewayLog(), process.Gateway(dir).Alive())
+		checkLog("the supervisor", dir.SupervisorLog(), supervised)
 	}
-	return slices.DeleteFunc(verdicts, clients.Verdict.OK)
-}
-
-func checkLog(name, log string, alive bool, since time.Time) []clients.Verdict {
-	s := subject{name, "process"}
-	return []clients.Verdict{
-		s.crashVerdict(nodelog.FirstRuntimeCrashIn(log, alive, since)),
-		s.panicVerdict(nodelog.FirstPanicIn(log, since)),
-	}
+	return slices.DeleteFunc(crashes, clients.Verdict.OK), slices.DeleteFunc(panics, clients.Verdict.OK)
 }
 
 // Warning returns the text for a verdict that did not pass, but does not decide the test.

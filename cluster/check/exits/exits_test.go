@@ -33,7 +33,7 @@ func TestCheckServices(t *testing.T) {
 			}
 		}
 		var got []string
-		for _, v := range CheckServices(dir, time.Time{}) {
+		for _, v := range slices.Concat(CheckServices(dir, time.Time{})) {
 			got = append(got, v.Violation)
 		}
 		if !slices.Equal(got, want) {
@@ -59,7 +59,7 @@ func TestRunningSupervisorHasNotCrashed(t *testing.T) {
 		if err := os.WriteFile(dir.SupervisorLog(), []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if got := CheckServices(dir, time.Time{}); len(got) != want {
+		if got, _ := CheckServices(dir, time.Time{}); len(got) != want {
 			t.Errorf("the log %q gives the verdicts %v, want %d", text, got, want)
 		}
 	}

@@ -8,6 +8,7 @@ type Problem struct {
 	Advice string // the next step, which is useless once the cluster is deleted
 
 	Record          uint64    // sequence number of the event log record concerned
+	Row             string    // key of the state's row concerned
 	Keys            []string  // IDs of the KMS keys concerned
 	MissingMaterial *[32]byte // ID of key material that the state refers to, but lacks
 	Disputants      []string  // the nodes that disagree with this one, if no majority shows which side is right

@@ -273,7 +273,7 @@ func (v *verifier) problemAt(seq uint64, format string, args ...any) {
 }
 
 func (v *verifier) rowProblem(row []byte, what string) {
-	v.add(diagnosis.Problem{Text: fmt.Sprintf("row %q %s", row, what), Keys: keysInPath(string(row))})
+	v.add(diagnosis.Problem{Text: fmt.Sprintf("row %q %s", row, what), Row: string(row), Keys: keysInPath(string(row))})
 }
 
 // keysInPath returns the elements of a slash-separated path, such as a row key, that are IDs of KMS keys.

@@ -241,11 +241,11 @@ var table = []*Spec{{
 }, {
 	Name: "rotate", In: Schedule, Harmless: true, Unlogged: true,
 	Effect: "Rotates every multi-Region key",
-	Caveat: "With `--running`, only the run's own",
+	Caveat: "With `--running`, only the built-in load's",
 }, {
 	Name: "move-primary", In: Schedule, Targets: oneRegion, Harmless: true, Unlogged: true,
 	Effect: "Makes every replica in the Region the primary",
-	Caveat: "With `--running`, only the run's own",
+	Caveat: "With `--running`, only the built-in load's",
 }, {
 	Name: "power-loss", In: Simulation, Targets: nodeSet, Lasts: true, Stops: true, Exclusive: true, Unlogged: true,
 	Effect: "Cuts the power, if possible during a sync. Any part of what was not synced is lost",

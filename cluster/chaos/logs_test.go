@@ -13,6 +13,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/meridian-kms/meridian/cluster/internal/client/freshness"
+	"github.com/meridian-kms/meridian/cluster/internal/view"
 	"github.com/meridian-kms/meridian/cluster/kmstest"
 	"github.com/meridian-kms/meridian/cluster/operate"
 	"github.com/meridian-kms/meridian/cluster/test/bubbletest"
@@ -336,6 +337,22 @@ func TestLogsNamesKeyOfMissingRow(t *testing.T) {
 			if !slices.Equal(p.Keys, []string{key}) {
 				t.Errorf("%q concerns the keys %q, want %s", p, p.Keys, key)
 			}
+		}
+	})
+}
+
+func TestLogsNamesTheRowBehindADigest(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, _ := stopWithKey(t)
+		status, err := c.Client().NodeStatus(t.Context(), "us-east-1/2")
+		kmstest.OK(t, err)
+		node := view.NodeVerification{Name: damagedNode, Findings: []diagnosis.Problem{
+			{Text: "the digests differ", Record: status.Seq}, // which has created an innocent key
+			{Text: "row k/guilty differs", Row: "k/guilty", Keys: []string{"guilty"}},
+		}}
+		text, _ := new(run).describeProblems(t.Context(), c.Cluster.Cluster, node)
+		if want := damagedNode + ": the digests differ; row k/guilty differs; see key guilty"; text != want {
+			t.Errorf("got %q, want %q", text, want)
 		}
 	})
 }

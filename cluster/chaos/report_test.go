@@ -75,7 +75,7 @@ func TestFailedFaultsAreNotCounted(t *testing.T) {
 		r.Faults = append(r.Faults, Applied{Fault: Fault{Kind: kind}, Error: "no such node"})
 	}
 	r.check(h, clients.Options{})
-	if !strings.Contains(r.String(), "\n2 faults of 2 kinds in 20s; seed 7\n3 more faults failed") {
+	if !strings.Contains(r.String(), "\n2 faults of 2 kinds in 20s; seed 7\n3 more faults did not run") {
 		t.Errorf("two of the five faults worked:\n%s", r)
 	}
 }

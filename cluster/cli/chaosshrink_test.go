@@ -3,6 +3,8 @@ package cli
 import (
 	"context"
 	"fmt"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -44,27 +46,45 @@ func TestShrinkOnRealProcesses(t *testing.T) {
 				"m chaos --seed 7 --nodes 5 --for 8s --schedule /dev/stdin\n",
 		},
 		"rare race":   {5, 3, []chaos.Kind{chaos.Kill}, time.Second, 9, "that failed: 5 nodes per Region, 1 fault in 7 rounds"},
+		"names":       {5, 1, []chaos.Kind{chaos.Kill}, time.Second, 12, "20s (2s kill a/leader for 1s): fails\n"},
 		"never again": {7, 1, nil, time.Second, 10, "no smaller case failed"},
 		"time limit":  {5, 1, nil, time.Hour, 1, "cut short; the smallest case so far: 5 nodes per Region, 4 faults"},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			var played []string
+			evidenceDir, smallest := t.TempDir(), ""
 			play := func(_ context.Context, o *chaosFlags) (*chaos.Report, *evidence.Files, error) {
 				time.Sleep(tc.runTime)
-				played = append(played, fmt.Sprint(o.tempCluster.Nodes, o.Schedule))
+				run := fmt.Sprint(o.tempCluster.Nodes, o.Schedule, o.For)
+				if slices.Contains(played, run) {
+					t.Errorf("%s: %s runs twice", name, run)
+				}
+				if o.Tour {
+					t.Errorf("%s: a rerun has the tour, which has not found the violation", name)
+				}
+				played = append(played, run)
+				dir, err := os.MkdirTemp(evidenceDir, "")
+				kmstest.OK(t, err)
+				kept := &evidence.Files{Recording: filepath.Join(dir, "run.jsonl")}
+				kept.Saved = report.Facts{{Name: "recording", Value: kept.Recording}}
 				isAbsent := func(k chaos.Kind) bool {
 					return strings.Count(o.Schedule.String(), string(k)) < tc.rounds
 				}
 				if o.tempCluster.Nodes < tc.nodes || slices.ContainsFunc(tc.kinds, isAbsent) {
-					return &chaos.Report{Verdicts: []clients.Verdict{{Judge: "logs", Violation: "another"}}}, nil, nil
+					return &chaos.Report{Verdicts: []clients.Verdict{{Judge: "logs", Violation: "another"}}}, kept, nil
 				}
-				return failure, nil, nil
+				smallest = dir
+				return failure, kept, nil
 			}
 			var notes strings.Builder
-			o := chaosFlags{Options: chaos.Options{For: 20 * time.Second}, rerunShrunk: report.Rerun{Program: "m"}}
+			o := chaosFlags{Options: chaos.Options{For: 20 * time.Second, Tour: true}, rerunShrunk: report.Rerun{Program: "m"}}
 			(&app{err: &notes}).shrinkRun(t.Context(), o, failure, play)
 			if !strings.Contains(notes.String(), tc.want) {
 				t.Errorf("%s: the output lacks %q:\n%s", name, tc.want, &notes)
+			}
+			left, _ := filepath.Glob(filepath.Join(evidenceDir, "*"))
+			if strings.Join(left, " ") != smallest || !strings.Contains(notes.String(), smallest) {
+				t.Errorf("%s: the evidence in %q remains, want that in %q to remain and be named", name, left, smallest)
 			}
 			if len(played) > tc.runs {
 				t.Errorf("%s: got the reruns %q, want at most %d", name, played, tc.runs)

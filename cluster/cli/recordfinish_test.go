@@ -18,6 +18,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/internal/client"
 	"github.com/meridian-kms/meridian/cluster/kmstest"
 	"github.com/meridian-kms/meridian/internal/panics"
+	"github.com/meridian-kms/meridian/region/layout"
 )
 
 func TestInterruptedFinishKeepsRecording(t *testing.T) {
@@ -93,5 +94,14 @@ func TestFinishOnlyWarnsOfRecoveredPanic(t *testing.T) {
 	}
 	if strings.Contains(warnings.String(), "script") {
 		t.Errorf("the output of a script counts as a crash:\n%s", &warnings)
+	}
+}
+
+func TestFinishCountsACrashedSupervisor(t *testing.T) {
+	c := &client.Client{Dir: layout.Dir(t.TempDir()), File: &layout.Cluster{}}
+	kmstest.OK(t, os.WriteFile(c.Dir.SupervisorLog(), []byte("SIGABRT: abort\n"), 0o600))
+	verdicts, _ := checkExits(c, time.Time{})
+	if len(verdicts) != 1 || !strings.HasPrefix(verdicts[0].Violation, "the supervisor stopped by itself") {
+		t.Errorf("got the verdicts %v, want the supervisor's crash", verdicts)
 	}
 }

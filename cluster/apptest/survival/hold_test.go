@@ -360,7 +360,7 @@ func TestProgramWithoutAFailoverPassesOnlyIfItDoesNotWait(t *testing.T) {
 			t.Errorf("a job that fails over in the other forms of outage, seed %d:%s", seed, r)
 		}
 		r = simulate(t, seed, 1, refreshes, func(o *Options) { o.MaxOutage, o.Check = 0, "./verify.sh" })
-		count := fmt.Sprintf("It gave up %d calls; to make that fail, use a short --max-outage", r.GivenUp)
+		count := fmt.Sprintf("It gave up %d calls, which no load or check noticed", r.GivenUp)
 		if r.Verdict != Passed || outagesWith(r, GaveUp) != allForms || !strings.Contains(r.Summary, count) {
 			t.Errorf("a cache with a check, seed %d:%s", seed, r)
 		}

@@ -41,7 +41,7 @@ Output      done
 Command     exited with code 0
 Requests    8, of which 4 failed; no operation went more than 15.11 s without a success
 Faults      4 of 6 ran
-Survived    throttle, error
+Retried     throttle, error
             outage of us-east-1 (errors): Decrypt moved to eu-west-1 in 0.11 s
 Failed      outage of us-east-1 (silence)
 Not tested  latency, killed node: the run ended first

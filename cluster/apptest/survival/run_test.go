@@ -238,7 +238,7 @@ func TestRunKeepsAServiceForItsLeastLength(t *testing.T) {
 	f := newFixture(t, os.Args[0], forever)
 	f.MinLength, f.Service, f.Check = 2*aftermath, true, "true"
 	f.Schedule = schedule(t, "0s error us-east-1 count 1 for 100ms")
-	if r := f.run(t.Context(), t, Passed, "It gave up 1 call;"); r.end < f.MinLength {
+	if r := f.run(t.Context(), t, Passed, "It gave up 1 call,"); r.end < f.MinLength {
 		t.Errorf("the service was stopped after %v", r.end)
 	}
 }

@@ -79,6 +79,14 @@ func TestLoggedRule(t *testing.T) {
 	sentByClient.EarlierIDs = []string{"a"}
 	throttledFirst := sentByClient
 	throttledFirst.ThrottledIDs = []string{"a"}
+	const engineError = kmsapi.KMSInvalidStateException
+	retry := func(code string) history.Entry { return attempt(20, "b", "K", code) }
+	rejectedInOne := retry(engineError)
+	rejectedInOne.EarlierIDs = []string{"a"}
+	injectedRetry := retry(engineError)
+	injectedRetry.Injected = "error"
+	lateWrite := a
+	lateWrite.Seq = 21
 
 	for name, tc := range map[string]struct {
 		entries entries
@@ -108,11 +116,25 @@ func TestLoggedRule(t *testing.T) {
 		"throttled but executed": {entries{attempt(10, "a", "K", kmsapi.ThrottlingException)}, marks{logMark(90, a)}, present},
 		"throttled, then stored": {entries{throttledFirst}, marks{logMark(90, a)}, present},
 		"throttled, then run":    {entries{throttledFirst}, marks{logMark(90, executed(0, "b", "K"))}, passed},
-		"rejected retry":         {entries{retried[0], attempt(20, "b", "K", rejected)}, marks{logMark(90, a)}, passed},
 		"rejected after an hour": {refused, marks{advance(10, time.Hour), logMark(90, a)}, lateRetry},
 		"rejected after a minute": {
 			refused, marks{advance(10, time.Minute), logMark(90, a)}, present,
 		},
+
+		"rejected retry":              {entries{one[0], retry(engineError)}, marks{logMark(90, a)}, present},
+		"rejected retry, no response": {entries{retried[0], retry(engineError)}, marks{logMark(90, a)}, present},
+		"rejected retry in one entry": {entries{rejectedInOne}, marks{logMark(90, a)}, present},
+		"throttled retry":             {entries{one[0], retry(kmsapi.ThrottlingException)}, marks{logMark(90, a)}, passed},
+		"expired credentials":         {entries{one[0], retry(kmsapi.ExpiredTokenException)}, marks{logMark(90, a)}, passed},
+		"injected error":              {entries{one[0], injectedRetry}, marks{logMark(90, a)}, passed},
+		"late write after its retry":  {entries{retried[0], retry(engineError)}, marks{logMark(90, lateWrite)}, passed},
+		"rejected, then executed": {
+			entries{attempt(10, "b", "K", engineError), attempt(20, "a", "K", "")}, marks{logMark(90, a)}, passed,
+		},
+		"rejected retry after an hour": {
+			entries{one[0], retry(engineError)}, marks{advance(15, time.Hour), logMark(90, a)}, lateRetry,
+		},
+
 		"failed advance, no later write": {refused, marks{failedAdvance, logMark(90, a)}, lateRetry},
 		"failed advance, not applied before a later write": {
 			refusedThenWritten, marks{failedAdvance, logMark(90, a, executed(14, "b", "L"))}, present,

@@ -130,6 +130,19 @@ func TestChaosNamesTheClusterOnItsPort(t *testing.T) {
 	}
 }
 
+func TestSingleChaosRunWritesAllItsFiles(t *testing.T) {
+	skipIfShort(t)
+	sizetest.Slow(t)
+	t.Parallel()
+	dir := newScratchDir(t)
+	dir.run(t, 1, smallChaos+" --clients 1 --plant --junit chaos.xml --record run.jsonl --report chaos.html")
+	for name, want := range map[string]string{"chaos.xml": "<failure ", "run.jsonl": `"planted"`, "chaos.html": "<html"} {
+		if !strings.Contains(string(dir.read(t, name)), want) {
+			t.Errorf("%s lacks %q", name, want)
+		}
+	}
+}
+
 func TestPassedChaosLeavesNothing(t *testing.T) {
 	skipIfShort(t)
 	sizetest.Slow(t)

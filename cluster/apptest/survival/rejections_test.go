@@ -26,7 +26,7 @@ func TestRejectedFailoverIsAlwaysAMistake(t *testing.T) {
 		"0.5 east denied =mrk-2; 2 east down =mrk-2; 2.1 west denied =mrk-2":        "",
 		"12 east ok; 13 west denied":                                                "",
 	} {
-		r := testRun{faults: eastFails, requests: healthy + requests}.report(t)
+		r := testRun{faults: eastFails, requests: healthy + requests, options: Options{Check: "true"}}.report(t)
 		var ids []string
 		for _, m := range r.Mistakes {
 			ids = append(ids, m.ID)

@@ -459,7 +459,8 @@ func TestNoSuccessNoPass(t *testing.T) {
 			if want == "" {
 				verdict = Passed
 			}
-			r := testRun{faults: firstFails, requests: requests, options: Options{Plan: Plan{MaxOutage: maxOutage}}}.report(t)
+			options := Options{Plan: Plan{MaxOutage: maxOutage}, Check: "true"}
+			r := testRun{faults: firstFails, requests: requests, options: options}.report(t)
 			if r.Verdict != verdict || !strings.Contains(r.Summary+".", want) {
 				t.Errorf("%s with --max-outage %v:%s", requests, maxOutage, r)
 			}

@@ -10,7 +10,7 @@ import (
 type stops struct {
 	mu       sync.Mutex
 	holds    map[string][]*Fault // by node, the faults that keep it stopped
-	restarts []*restart     // in progress
+	restarts []*restart          // in progress
 }
 
 // A restart is one attempt to start nodes and wait until they are ready.

@@ -135,7 +135,9 @@ func (r *Report) coverageOf(f chaos.Fault, o *Options) Coverage {
 }
 
 // onlyGaveUp reports whether the run is inconclusive because of the calls that the program has given up.
-func (r *Report) onlyGaveUp(o *Options) bool { return r.Problem != "" && r.Problem == r.abandonedWork(o) }
+func (r *Report) onlyGaveUp(o *Options) bool {
+	return r.Problem != "" && r.Problem == r.abandonedWork(o)
+}
 
 // coverageFacts returns a fact for each result.
 func (r *Report) coverageFacts() (facts report.Facts) {

@@ -134,7 +134,7 @@ func (r *Report) coverageOf(f chaos.Fault, o *Options) Coverage {
 	return c
 }
 
-// onlyGaveUp reports whether the run is inconclusive because of the calls that the program has given up.
+// onlyGaveUp reports whether the run is inconclusive because of the calls that the program may have given up.
 func (r *Report) onlyGaveUp(o *Options) bool {
 	return r.Problem != "" && r.Problem == r.abandonedWork(o)
 }

@@ -148,7 +148,7 @@ func (op operation) linkUnmarked() {
 func canContinue(failure, r *request) bool {
 	soon := r.start <= failure.end+maxBackoff
 	if r.region == failure.region {
-		return soon && failure.invocation == 0 && failure.unavailable && !r.isNew
+		return soon && failure.invocation == 0 && failure.unavailable
 	}
 	if f := failure.cause; f != nil && isOutage(f.Fault) {
 		return r.region != impaired(f.Fault) && (soon || r.start <= f.end)

@@ -216,10 +216,15 @@ func (r *Report) requestsText() string {
 	if r.Missed > 0 {
 		text += fmt.Sprintf("; %d more were not observed", r.Missed)
 	}
-	if slices.ContainsFunc(r.Faults, func(i Impact) bool { return i.retried > 0 && i.lastFailure.invocation == 0 }) {
-		text += "\nthey have no invocation IDs, so an identical call after a failed one counts as its retry"
+	if r.assumesRetries() {
+		text += "\nthey have no invocation IDs, so a new call after a failed one counts as its retry"
 	}
 	return text
+}
+
+// assumesRetries reports whether a request without an invocation ID has counted as a retry. It may be the next call.
+func (r *Report) assumesRetries() bool {
+	return slices.ContainsFunc(r.Faults, func(i Impact) bool { return i.retried > 0 && i.lastFailure.invocation == 0 })
 }
 
 func (r *Report) checkersText() string {

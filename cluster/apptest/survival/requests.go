@@ -39,7 +39,6 @@ type request struct {
 	continues bool       // it is the next of another request
 	failed    bool       // part of an outage of the operation, unlike a rejection that the program may expect
 
-	isNew   bool // it has no invocation ID, and differs from every failed request
 	held    bool // by a silence; end is then the last time at which the client was seen waiting
 	waiting bool // still held at the latest poll
 }
@@ -191,7 +190,6 @@ func (t *tracker) add(c rules.Call, held bool) {
 	if c.InvocationID != "" { // an SDK sends the same ID with all retries of a call; a hash of it is smaller
 		r.invocation = maphash.String(t.seed, c.InvocationID)
 	}
-	r.isNew = c.InvocationID == "" && !c.Repeats
 	if held {
 		t.waiting[c.Seq] = len(t.requests)
 	}

@@ -265,13 +265,19 @@ func (r *Report) didWithout(o *Options, region string) bool {
 // verifiesWork reports whether a pass shows that the program has done its work. Its requests alone cannot.
 func (o *Options) verifiesWork() bool { return o.Load != "" || o.Check != "" }
 
-// abandonedWork complains of calls that the program has given up, unless a load or a check has verified its work.
+// abandonedWork complains of calls that the program has or may have given up, unless a load or a check has verified
+// its work.
 func (r *Report) abandonedWork(o *Options) string {
-	if r.GivenUp == 0 || o.verifiesWork() {
-		return ""
+	switch {
+	case o.verifiesWork():
+	case r.GivenUp > 0:
+		return fmt.Sprintf("the command gave up %s, and nothing shows that its work was done; "+
+			"retry each call, or verify the work with --check or --load", view.Count(r.GivenUp, "call"))
+	case r.assumesRetries():
+		return "the command's requests have no invocation IDs, so nothing shows that it retried those that failed; " +
+			"verify its work with --check or --load"
 	}
-	return fmt.Sprintf("the command gave up %s, and nothing shows that its work was done; "+
-		"retry each call, or verify the work with --check or --load", view.Count(r.GivenUp, "call"))
+	return ""
 }
 
 // unverifiedWork complains of a program that has outlasted an outage, but has neither a load nor a check.

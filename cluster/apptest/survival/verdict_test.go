@@ -46,8 +46,8 @@ var callResults = map[string]rules.Call{
 }
 
 // requests parses requests that are separated by semicolons. Each is "START[-END] east|west RESULT", in seconds,
-// and takes 10 ms unless it has an end. Further words are an operation, "#INVOCATION", "@SDK", "=KEY",
-// "/ATTEMPTS", the most that the SDK allows itself, and "+" for a request that differs from every failed one.
+// and takes 10 ms unless it has an end. Further words are an operation, "#INVOCATION", "@SDK", "=KEY" and
+// "/ATTEMPTS", the most that the SDK allows itself.
 func requests(t *testing.T, text string) (list []request) {
 	t.Helper()
 	parse := func(number string) time.Duration {
@@ -79,8 +79,6 @@ func requests(t *testing.T, text string) (list []request) {
 			switch word[0] {
 			case '#':
 				r.invocation = maphash.String(testSeed, word)
-			case '+':
-				r.isNew = true
 			case '@':
 				c.SDK = word[1:]
 			case '/':
@@ -268,7 +266,8 @@ func TestVerdict(t *testing.T) {
 			faults: eastSilent, requests: "2-5 east held", options: Options{Plan: Plan{HangLimit: 3 * time.Second}},
 		}},
 		{Passed, "passed", testRun{
-			faults: eastSilent, requests: "2-4.9 east held; 5 west ok", options: Options{Plan: Plan{HangLimit: 3 * time.Second}},
+			faults: eastSilent, requests: "2-4.9 east held; 5 west ok",
+			options: Options{Plan: Plan{HangLimit: 3 * time.Second}},
 		}},
 
 		{Inconclusive, "it must use the endpoint", testRun{requests: " "}},
@@ -314,7 +313,8 @@ func TestVerdict(t *testing.T) {
 
 		{Inconclusive, "could fail it", testRun{faults: delay, requests: "2 east delayed", generated: true}},
 		{Inconclusive, "could fail it", testRun{faults: firstFails, requests: "0 east ok", generated: true}},
-		{Passed, "passed", testRun{faults: firstFails, requests: "0 east throttled; 1 east ok", generated: true}},
+		{Passed, "passed", testRun{faults: firstFails, requests: "0 east throttled #a; 1 east ok #a", generated: true}},
+		{Inconclusive, "no invocation IDs", testRun{faults: firstFails, requests: "0 east throttled; 1 east ok"}},
 		{Inconclusive, "gave up 1 call", testRun{faults: firstFails, requests: "0 east throttled", generated: true}},
 		{Passed, "passed", testRun{faults: delay, requests: "2 east delayed"}},
 		{Passed, "passed", testRun{faults: delay + ";9s error us-east-1 for 1s", requests: "2 east delayed"}},
@@ -411,7 +411,6 @@ func TestGivenUpCalls(t *testing.T) {
 		"the SDK's retry":            {errors, "2 east error #a; 22 east ok #a", 0},
 		"its last attempt":           {errors, "2 east error #a; 3 east error #a; 3.1 east ok #b", 1},
 		"an unmarked retry":          {errors, "2 east error; 3.2 east ok", 0},
-		"another unmarked call":      {errors, "2 east error; 3.2 east ok +", 1},
 		"too late for one":           {errors, "2 east error; 8 east ok", 1},
 		"a failover":                 {errors, "2 east error #a; 4 west ok #b", 0},
 		"too late for a failover":    {errors, "2 east error #a; 8 west ok #b", 1},

@@ -50,8 +50,6 @@ type Call struct {
 	SDK          string    `json:"sdk,omitempty"`         // from the user agent, such as aws-sdk-go-v2 or Boto3
 	// the type of policy that denied the request, if its message names one, such as "identity-based policy"
 	DeniedBy string `json:"deniedBy,omitempty"`
-	// the request has no invocation ID, but is identical to one that failed, and so may be its retry
-	Repeats bool `json:"repeats,omitempty"`
 
 	Ciphertext *Blob `json:"-"` // of a failed request, or nil
 }
@@ -83,7 +81,6 @@ type Log struct {
 	cleared uint64 // value of last at the latest Clear
 	latest  ring
 	held    map[uint64]bool // by Seq; see Hold
-	failed  hashSet         // the contents of the failed requests without an invocation ID
 
 	newer, older generation
 	discarded    lastSeqs // of the discarded generations
@@ -277,7 +274,6 @@ func (l *Log) append(req *Request, resp Response, start time.Time, held bool) (s
 	}
 	sdk := req.SDK()
 	call.MaxAttempts = req.maxAttempts
-	content := req.callHash()
 
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -289,12 +285,6 @@ func (l *Log) append(req *Request, resp Response, start time.Time, held bool) (s
 	}
 	l.last++
 	call.Seq = l.last
-	if req.invocation() == "" {
-		call.Repeats = l.failed[content]
-		if call.Status != http.StatusOK {
-			l.failed.add(content)
-		}
-	}
 	entry.call = call
 	entry.setText(req, key, code, sdk)
 	if held {
@@ -391,7 +381,6 @@ func (l *Log) Clear() {
 	defer l.mu.Unlock()
 	l.cleared = l.last
 	l.latest = ring{}
-	l.failed = nil
 	l.newer, l.older = generation{}, generation{}
 }
 

@@ -33,20 +33,6 @@ func TestLogEntry(t *testing.T) {
 	})
 }
 
-func TestLogMarksRepeatsOfFailedRequests(t *testing.T) {
-	var l Log
-	l.Append(request(`{"Plaintext":"a"}`), Response{Status: 500}, time.Time{})
-	for _, body := range []string{`{"Plaintext":"b"}`, `{"Plaintext":"b"}`, `{"Plaintext":"a"}`} {
-		l.Append(request(body), Response{Status: 200}, time.Time{})
-	}
-	calls, _ := l.Calls(Filter{})
-	for i, want := range []bool{false, false, false, true} {
-		if calls[i].Repeats != want {
-			t.Errorf("request %d repeats a failed one: %t, want %t", i+1, calls[i].Repeats, want)
-		}
-	}
-}
-
 func TestLoggedKey(t *testing.T) {
 	for _, c := range []struct {
 		body   string

@@ -478,7 +478,7 @@ func TestCoverageShowsTheSlowestFailover(t *testing.T) {
 }
 
 func TestDryRunIsASuccess(t *testing.T) {
-	r := testRun{faults: firstFails, requests: "0 east throttled; 0.5 east dry-run; 2 east dry-run"}.report(t)
+	r := testRun{faults: firstFails, requests: "0 east throttled #a; 0.5 east dry-run #a; 2 east dry-run"}.report(t)
 	if r.Verdict != Passed {
 		t.Errorf("verdict = %v, want a pass:\n%s", r.Verdict, r)
 	}
@@ -490,7 +490,7 @@ func TestDryRunIsASuccess(t *testing.T) {
 func TestPassNamesTheOperationsThatMetNoOutage(t *testing.T) {
 	r := testRun{
 		faults:   firstFails + ";" + eastFails,
-		requests: "0 east throttled Sign; 0.2 east ok Sign; 0.5 west ok Verify; 2 east down; 2.1 west ok; 12 east ok",
+		requests: "0 east throttled Sign #a; 0.2 east ok Sign #a; 0.5 west ok Verify; 2 east down; 2.1 west ok; 12 east ok",
 		options:  Options{Plan: Plan{SurviveOutage: []string{east}}},
 	}.report(t)
 	named := strings.HasSuffix(r.Summary, "Not tested in an outage of us-east-1: Sign")

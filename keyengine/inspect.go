@@ -72,12 +72,9 @@ func (v *View) FamiliesWithPrefix(account, prefix string) iter.Seq2[Ref, *family
 	return v.families(familyRow(Ref{Account: account, KeyID: prefix}), func([]byte) bool { return true })
 }
 
-// ReturnedAt returns the Region time at which a key came back from another Region after a recovery, if it still has the
-// default policy that it got then. Otherwise it returns 0. Only such a key has no creator.
+// ReturnedAt returns the Region time at which a key came back from another Region without its settings, if it still
+// has the default policy that it got then. Otherwise it returns 0. Only such a key has no creator.
 func (v *View) ReturnedAt(ref Ref) int64 {
-	if v.Life() == 1 {
-		return 0
-	}
 	key, ok := load[Key](v.rows, keyRow(ref))
 	if !ok || key.CreatedBy != "" || key.Policy != policy.Default(v.place.Partition, ref.Account) {
 		return 0

@@ -532,7 +532,7 @@ func (r *restorer) restoreRegion(
 	return nil
 }
 
-// beginLives gives each Region a life (recovery epoch) above any that a backup has seen. Its own may predate a recovery.
+// beginLives gives each Region a life above any that a backup has seen, because its own may predate a recovery.
 func (r *restorer) beginLives() {
 	for i := range r.file.Regions {
 		region := &r.file.Regions[i]

@@ -1,7 +1,7 @@
 // Package exits is the checker "exits" for real processes: no node stops by itself, and no process panics.
 //
-// A test of Meridian fails for all of these. The consistency check of a user's test fails for any crash, and the test of
-// a user's program only for that of a node. They show the rest as a [Warning].
+// A test of Meridian fails for all of these. The consistency check of a user's test fails for any crash, and the test
+// of a user's program only for that of a node. They show the rest as a [Warning].
 package exits
 
 import (

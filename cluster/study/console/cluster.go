@@ -171,8 +171,8 @@ func (lc *liveCluster) Stage(s *scenario.Scenario) (world.World, error) {
 }
 
 // checkStartOf returns an error if a node or a link is down that the scenario would wait for. Every scenario needs a
-// majority in each of its Regions. One about the nodes of a Region needs all of them, and their links. None can converge
-// while a partition blocks the replication of the user's keys.
+// majority in each of its Regions. One about the nodes of a Region needs all of them, and their links. None can
+// converge while a partition blocks the replication of the user's keys.
 func (lc *liveCluster) checkStartOf(ctx context.Context, s *scenario.Scenario) error {
 	needsAll := s.Nodes > 1
 	for _, region := range lc.File.Regions {

@@ -153,10 +153,8 @@ func TestBlockStartsFromRealKey(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			text := c.text + fmt.Sprintln("expect outcomes", len(c.outcomes))
-			for _, outcome := range c.outcomes {
-				text += "expect outcome " + outcome + "\n"
-			}
+			const expect = "\nexpect outcome "
+			text := c.text + fmt.Sprint("expect outcomes ", len(c.outcomes)) + expect + strings.Join(c.outcomes, expect)
 			report, out := runText(t, text)
 			if report.Verdict != scenario.Passed {
 				t.Fatal(out)

@@ -305,14 +305,15 @@ func TestLegendExplainsEachWord(t *testing.T) {
 		report, out := runText(t, q.text())
 		legend := out[strings.LastIndex(out, "\n\n"):]
 		for _, o := range finalStep(report).Race.Outcomes {
-			text := o.Responses[0].String()
+			var text strings.Builder
+			text.WriteString(o.Responses[0].String())
 			for i, v := range o.Views {
-				text += " " + o.Report(i)
+				text.WriteString(" " + o.Report(i))
 				if o.Keys[i].Role != "" {
-					text += " " + v.Summary
+					text.WriteString(" " + v.Summary)
 				}
 			}
-			for word := range strings.FieldsSeq(strings.NewReplacer(",", "", "(", "", ")", "").Replace(text)) {
+			for word := range strings.FieldsSeq(strings.NewReplacer(",", "", "(", "", ")", "").Replace(text.String())) {
 				isWord := word[0] >= 'a' && !slices.Contains(known, word)
 				if isWord && !strings.Contains(legend, word) {
 					t.Fatalf("the legend lacks %q:\n%s", word, out)

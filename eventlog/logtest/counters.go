@@ -19,7 +19,7 @@ type Counters struct{}
 const (
 	Add    uint16 = 1 // increments the named counter
 	Drop   uint16 = 2 // deletes the named counter
-	Demand uint16 = 3 // marks the named secret as required by the state
+	Demand uint16 = 3
 	Forget uint16 = 4 // clears that requirement and deletes the secret
 )
 

@@ -38,16 +38,16 @@ func (n *Network) Transport(addr string) raft.LoopbackTransport {
 	return t
 }
 
-// Cut partitions a server from the network and drops its in-flight messages.
-func (n *Network) Cut(addr string) { n.set(addr, true) }
+// Partition isolates a server from the network and drops its in-flight messages.
+func (n *Network) Partition(addr string) { n.setPartitioned(addr, true) }
 
-// Heal reconnects a server that was partitioned by Cut.
-func (n *Network) Heal(addr string) { n.set(addr, false) }
+// Heal reconnects a server that was partitioned by Partition.
+func (n *Network) Heal(addr string) { n.setPartitioned(addr, false) }
 
-func (n *Network) set(addr string, cut bool) {
+func (n *Network) setPartitioned(addr string, partitioned bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.transports[raft.ServerAddress(addr)].partitioned = cut
+	n.transports[raft.ServerAddress(addr)].partitioned = partitioned
 }
 
 // transport is one server's endpoint on a Network. A restarted server gets a new transport.

@@ -15,15 +15,15 @@ var _ eventlog.Log = (*Log)(nil)
 type Group struct {
 	// Sem is the group's lock. It is a channel so that waiters block durably under synctest while a
 	// state machine runs with the lock held.
-	sem    chan struct{}
-	nodes  []*Log
-	log    []eventlog.Entry // committed entries; log[i] has index i+1
-	late   []eventlog.Entry // ambiguous appends that the next election commits
-	term   uint64
-	leader int // index into nodes, or -1 if there is no leader
-	next   []Outcome
-	chaos  *rand.Rand
-	rate   float64
+	sem         chan struct{}
+	nodes       []*Log
+	log         []eventlog.Entry // committed entries; log[i] has index i+1
+	lateCommits []eventlog.Entry // ambiguous appends that the next election commits
+	term        uint64
+	leader      int // index into nodes, or -1 if there is no leader
+	next        []Outcome
+	chaos       *rand.Rand
+	rate        float64
 }
 
 // Log is one node of a Group. It implements eventlog.Log.
@@ -33,8 +33,8 @@ type Log struct {
 	id          string
 	machine     eventlog.StateMachine
 	leader      eventlog.Announcer
-	partitioned bool // partitioned from all other nodes
-	held        bool // receives entries but does not apply them
+	partitioned bool
+	applyPaused bool // receives entries but does not apply them
 	closed      bool
 }
 
@@ -70,7 +70,7 @@ func (g *Group) Committed() []eventlog.Entry {
 }
 
 // Elect starts a new term with node i as leader. It first commits any entries whose Append was told
-// to commit late (see Late). It panics if the node is closed, partitioned or paused by Hold.
+// to commit late (see LateCommit). It panics if the node is closed, partitioned or paused by PauseApply.
 func (g *Group) Elect(i int) {
 	defer g.lock()()
 	g.elect(i)
@@ -78,14 +78,14 @@ func (g *Group) Elect(i int) {
 
 func (g *Group) elect(i int) {
 	n := g.nodes[i]
-	if n.closed || n.partitioned || n.held {
+	if n.closed || n.partitioned || n.applyPaused {
 		panic(fmt.Sprintf("memlog: cannot elect %s: node is closed, partitioned or held", n.id))
 	}
 	g.depose()
-	for _, e := range g.late {
+	for _, e := range g.lateCommits {
 		g.commit(e.Term, e.Data)
 	}
-	g.late = nil
+	g.lateCommits = nil
 	g.term++
 	g.leader = i
 	g.commit(g.term, nil)
@@ -119,7 +119,7 @@ func (g *Group) announceLeader() {
 	}
 }
 
-// Cut partitions node i from the others. A partitioned leader keeps reporting itself as leader
+// Cut isolates node i from the others. A partitioned leader keeps reporting itself as leader
 // until it is healed or tries to append. No successor is chosen until Elect is called.
 func (g *Group) Cut(i int) {
 	defer g.lock()()
@@ -145,13 +145,13 @@ func (g *Group) Hold(i int) {
 	if g.leader == i {
 		panic("memlog: Hold called on the leader")
 	}
-	g.nodes[i].held = true
+	g.nodes[i].applyPaused = true
 }
 
-// Release undoes Hold: node i applies its backlog of entries.
+// Release undoes PauseApply: node i applies its backlog of entries.
 func (g *Group) Release(i int) {
 	defer g.lock()()
-	g.nodes[i].held = false
+	g.nodes[i].applyPaused = false
 	g.catchUp(g.nodes[i])
 }
 
@@ -171,11 +171,10 @@ func (g *Group) commit(term uint64, data []byte) (eventlog.Position, error) {
 	return at, err
 }
 
-// catchUp applies n's backlog of committed entries, unless n is partitioned, closed or paused by
-// Hold.
+// catchUp applies n's backlog of committed entries, unless n is partitioned, closed or paused by PauseApply.
 func (g *Group) catchUp(n *Log) []eventlog.Result {
 	at := n.machine.Applied().Index
-	if n.partitioned || n.held || n.closed || at >= uint64(len(g.log)) {
+	if n.partitioned || n.applyPaused || n.closed || at >= uint64(len(g.log)) {
 		return nil
 	}
 	return n.machine.Apply(slices.Clone(g.log[at:]))
@@ -258,7 +257,7 @@ func (n *Log) Transfer(ctx context.Context) error {
 	}
 	for i := 1; i < len(g.nodes); i++ {
 		to := (n.index + i) % len(g.nodes)
-		if t := g.nodes[to]; !t.closed && !t.partitioned && !t.held {
+		if t := g.nodes[to]; !t.closed && !t.partitioned && !t.applyPaused {
 			g.elect(to)
 			return nil
 		}

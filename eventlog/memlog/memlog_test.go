@@ -111,7 +111,7 @@ func TestOutcomes(t *testing.T) {
 	}
 }
 
-// TestHold checks that a held node applies its entries only after Release.
+// TestHold checks that a paused node applies its entries only after ResumeApply.
 func TestHold(t *testing.T) {
 	g := newCluster(t)
 	defer g.Close()

@@ -26,7 +26,7 @@ func (g *Group) Next(outcomes ...Outcome) {
 	g.next = append(g.next, outcomes...)
 }
 
-// Chaos makes each append fail with the given probability, unless Next has queued an outcome for
+// Chaos makes each append fail with the given probability, unless QueueOutcomes has queued an outcome for
 // it. Most failures depose the leader, so the test must call Elect. A nil source disables chaos.
 func (g *Group) Chaos(source *rand.Rand, probability float64) {
 	defer g.lock()()
@@ -62,7 +62,7 @@ func (g *Group) applyOutcome(o Outcome, entry []byte) (eventlog.Position, error)
 		g.commit(g.term, entry)
 		return lose(eventlog.ErrUnknown)
 	case Late:
-		g.late = append(g.late, eventlog.Entry{Term: g.term, Data: entry})
+		g.lateCommits = append(g.lateCommits, eventlog.Entry{Term: g.term, Data: entry})
 		return lose(eventlog.ErrUnknown)
 	case NewTerm:
 		g.elect(g.leader)

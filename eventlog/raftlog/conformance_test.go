@@ -124,7 +124,7 @@ func (c *cluster) Nodes() (nodes []logtest.Node) {
 	return nodes
 }
 
-func (c *cluster) Isolate(i int) { c.net.Cut(c.servers[i].addr) }
+func (c *cluster) Isolate(i int) { c.net.Partition(c.servers[i].addr) }
 
 func (c *cluster) Heal() {
 	for _, s := range c.servers {

@@ -13,10 +13,9 @@ import (
 
 // The follower has applied entries 1 to 8 of term 3.
 func TestFollowerStopsIfLeaderLacksAppliedEntry(t *testing.T) {
-	send := func(term, prevIndex, prevTerm, last uint64, change func(*raft.AppendEntriesRequest)) func(*fakeLeader) {
+	send := func(a appendArgs, change func(*raft.AppendEntriesRequest)) func(*fakeLeader) {
 		return func(l *fakeLeader) {
-			request := l.request(term, prevIndex, last)
-			request.PrevLogTerm = prevTerm
+			request := l.request(a)
 			if change != nil {
 				change(request)
 			}
@@ -28,20 +27,20 @@ func TestFollowerStopsIfLeaderLacksAppliedEntry(t *testing.T) {
 		rpc   func(*fakeLeader)
 		stops bool
 	}{
-		"entry of a later term":       {send(4, 5, 3, 6, nil), true},
-		"other entry of the term":     {send(3, 5, 3, 6, toNoop), true},
-		"previous entry, later term":  {send(4, 7, 4, 7, nil), true},
-		"previous entry, older term":  {send(4, 9, 2, 9, nil), true},
-		"snapshot of a shorter log":   {func(l *fakeLeader) { _ = l.beginSnapshot(4, 7).finish() }, true},
-		"repeated entries":            {send(3, 5, 3, 8, nil), false},
-		"entries of a deposed leader": {send(2, 5, 2, 8, nil), false},
-		"entries of the next leader":  {send(4, 8, 3, 10, nil), false},
+		"entry of a later term":       {send(appendArgs{term: 4, prev: 5, prevTerm: 3, last: 6}, nil), true},
+		"other entry of the term":     {send(appendArgs{term: 3, prev: 5, prevTerm: 3, last: 6}, toNoop), true},
+		"previous entry, later term":  {send(appendArgs{term: 4, prev: 7, prevTerm: 4, last: 7}, nil), true},
+		"previous entry, older term":  {send(appendArgs{term: 4, prev: 9, prevTerm: 2, last: 9}, nil), true},
+		"snapshot of a shorter log":   {func(l *fakeLeader) { _ = l.startSnapshot(eventlog.Position{Term: 4, Index: 7}).finish() }, true},
+		"repeated entries":            {send(appendArgs{term: 3, prev: 5, prevTerm: 3, last: 8}, nil), false},
+		"entries of a deposed leader": {send(appendArgs{term: 2, prev: 5, prevTerm: 2, last: 8}, nil), false},
+		"entries of the next leader":  {send(appendArgs{term: 4, prev: 8, prevTerm: 3, last: 10}, nil), false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				var fatal error
 				l := newFakeLeader(t, func(c *raftlog.Config) { c.Fatal = func(err error) { fatal = err } })
-				l.entries(3, 0, 0, 8, 8)
+				l.entries(appendArgs{term: 3, last: 8, commit: 8})
 				synctest.Wait()
 				c.rpc(l)
 				synctest.Wait()

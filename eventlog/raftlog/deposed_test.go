@@ -24,7 +24,7 @@ type bridgedTransport struct {
 	finish   chan struct{} // closed to end that transfer
 }
 
-func (t bridgedTransport) cut(to raft.ServerAddress) bool {
+func (t bridgedTransport) partitioned(to raft.ServerAddress) bool {
 	ends := []raft.ServerAddress{t.LocalAddr(), to}
 	return t.isolated.Load() && slices.Contains(ends, "n1") && !slices.Contains(ends, "n4")
 }
@@ -32,7 +32,7 @@ func (t bridgedTransport) cut(to raft.ServerAddress) bool {
 func (t bridgedTransport) RequestPreVote(
 	id raft.ServerID, to raft.ServerAddress, args *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse,
 ) error {
-	if t.cut(to) {
+	if t.partitioned(to) {
 		return errors.New("partitioned")
 	}
 	return t.Transport.RequestPreVote(id, to, args, resp)
@@ -41,7 +41,7 @@ func (t bridgedTransport) RequestPreVote(
 func (t bridgedTransport) AppendEntries(
 	id raft.ServerID, to raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse,
 ) error {
-	if t.cut(to) {
+	if t.partitioned(to) {
 		return errors.New("partitioned")
 	}
 	return t.Transport.AppendEntries(id, to, args, resp)

@@ -27,8 +27,8 @@ type guard struct {
 	fatal  func(error)
 	failed atomic.Pointer[failure]
 	stalls stallDetector
-	// wrote, if set, is called after each durable write of log entries.
-	wrote        func(entries int, elapsed time.Duration)
+	// onAppend, if set, is called after each durable write of log entries.
+	onAppend     func(entries int, elapsed time.Duration)
 	bytes        atomic.Int64    // size of the log entries written since the last snapshot
 	needSnapshot chan struct{}   // signaled when bytes reaches snapshotBytes
 	onWrite      func(op string) // see Config.OnWrite
@@ -173,8 +173,8 @@ func (g *guard) StoreLogs(logs []*raft.Log) error {
 	}
 	started := time.Now()
 	err := g.writeWithWatchdog("write entries", func() error { return g.logs.StoreLogs(framed) })
-	if err == nil && g.wrote != nil {
-		g.wrote(len(logs), time.Since(started))
+	if err == nil && g.onAppend != nil {
+		g.onAppend(len(logs), time.Since(started))
 	}
 	if g.bytes.Add(int64(size)) >= snapshotBytes {
 		select {

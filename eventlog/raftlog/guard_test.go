@@ -75,11 +75,11 @@ func TestOperationsWaitForFatal(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store := &faulty{InmemStore: raft.NewInmemStore(), err: errors.New("input/output error")}
 		g := &guard{logs: store, stable: store, fatal: func(error) { time.Sleep(time.Second) }}
-		begun := time.Now()
+		started := time.Now()
 		go func() { _ = g.StoreLog(&raft.Log{Index: 1}) }()
 		synctest.Wait()
-		if err := g.SetUint64([]byte("k"), 1); err == nil || time.Since(begun) != time.Second {
-			t.Errorf("the next write returned %v after %v", err, time.Since(begun))
+		if err := g.SetUint64([]byte("k"), 1); err == nil || time.Since(started) != time.Second {
+			t.Errorf("the next write returned %v after %v", err, time.Since(started))
 		}
 	})
 }

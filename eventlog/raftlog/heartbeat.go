@@ -59,9 +59,9 @@ func (l *Log) awaitHeartbeat() {
 	<-l.heartbeatLock
 }
 
-// beginShutdown shuts Raft down between two heartbeats. A transport goroutine that saw the node leave the role of
+// startShutdown shuts Raft down between two heartbeats. A transport goroutine that saw the node leave the role of
 // follower would store the term, and Raft does not wait for that goroutine before the stores are closed.
-func (l *Log) beginShutdown() raft.Future {
+func (l *Log) startShutdown() raft.Future {
 	l.heartbeatLock <- struct{}{}
 	defer func() { <-l.heartbeatLock }()
 	return l.raft.Shutdown()
@@ -70,8 +70,8 @@ func (l *Log) beginShutdown() raft.Future {
 // noteTerm records that term has a leader, so that this node stops announcing that of an earlier term.
 func (l *Log) noteTerm(term uint64) {
 	for {
-		old := l.heardTerm.Load()
-		if term <= old || l.heardTerm.CompareAndSwap(old, term) {
+		old := l.heartbeatTerm.Load()
+		if term <= old || l.heartbeatTerm.CompareAndSwap(old, term) {
 			break
 		}
 	}

@@ -25,7 +25,7 @@ func (l *Log) Members(context.Context) ([]Member, error) {
 // If it is, a leader can use it without a quorum round trip.
 func (l *Log) Committed() (members []Member, known bool) {
 	latest := membersOf(l.raft.GetConfiguration().Configuration()) // this future completes immediately
-	applied := l.applied.Load()
+	applied := l.appliedMembers.Load()
 	committed := applied != nil && slices.Equal(latest, *applied)
 	return l.resolveAddrs(latest), committed
 }
@@ -49,8 +49,8 @@ func (l *Log) voters() []Member {
 
 // resolveAddrs updates members in place with their current addresses.
 func (l *Log) resolveAddrs(members []Member) []Member {
-	for i := range members {
-		members[i].Addr = string(l.cfg.Where.resolve(raft.ServerID(members[i].ID), raft.ServerAddress(members[i].Addr)))
+	for i, m := range members {
+		members[i].Addr = string(l.cfg.Where.resolve(raft.ServerID(m.ID), raft.ServerAddress(m.Addr)))
 	}
 	return members
 }

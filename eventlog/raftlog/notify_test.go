@@ -1,6 +1,7 @@
 package raftlog_test
 
 import (
+	"cmp"
 	"errors"
 	"io"
 	"slices"
@@ -19,11 +20,15 @@ import (
 // awaitNotification waits for a commit notification. No virtual time passes, so Raft's timer cannot stand in for it.
 func awaitNotification() { synctest.Wait() }
 
-// request returns an AppendEntries request for the entries from prevIndex+1 to last, all of the given term.
-func (l *fakeLeader) request(term, prevIndex, last uint64) *raft.AppendEntriesRequest {
-	req := &raft.AppendEntriesRequest{RPCHeader: l.header, Term: term, PrevLogEntry: prevIndex, PrevLogTerm: term}
-	for i := prevIndex + 1; i <= last; i++ {
-		req.Entries = append(req.Entries, &raft.Log{Index: i, Term: term, Data: logtest.AddTo(term, "a")})
+// appendArgs describes an AppendEntries request for the entries from prev+1 to last, all of the given term.
+type appendArgs struct{ term, prev, prevTerm, last, commit uint64 }
+
+// request builds the request. prevTerm defaults to term.
+func (l *fakeLeader) request(a appendArgs) *raft.AppendEntriesRequest {
+	req := &raft.AppendEntriesRequest{RPCHeader: l.header, Term: a.term, PrevLogEntry: a.prev}
+	req.PrevLogTerm, req.LeaderCommitIndex = cmp.Or(a.prevTerm, a.term), a.commit
+	for i := a.prev + 1; i <= a.last; i++ {
+		req.Entries = append(req.Entries, &raft.Log{Index: i, Term: a.term, Data: logtest.AddTo(a.term, "a")})
 	}
 	return req
 }
@@ -63,18 +68,19 @@ func withNotifyFixture(t *testing.T, test func(*testing.T, notifyFixture)) {
 	})
 }
 
-// replicate sends the follower the entries from prevIndex+1 to last through a new pipeline.
-func (f notifyFixture) replicate(term, prevIndex, last uint64) {
+// replicate sends the follower the entries through a new pipeline.
+func (f notifyFixture) replicate(a appendArgs) {
 	f.t.Helper()
 	p := openPipeline(f.t, f.transport, f.follower.to)
 	synctest.Wait()
-	sendPipelined(f.t, p, f.follower.request(term, prevIndex, last))
+	sendPipelined(f.t, p, f.follower.request(a))
 }
 
-// commit makes the sender commit a log whose entries, up to last, are all of the given term.
-func (f notifyFixture) commit(term, last uint64) {
+// commit makes the sender commit a log whose entries, up to a.last, are all of a.term.
+func (f notifyFixture) commit(a appendArgs) {
 	f.t.Helper()
-	f.sender.entries(term, 0, 0, last, last)
+	a.commit = a.last
+	f.sender.entries(a)
 	awaitNotification()
 }
 
@@ -87,16 +93,16 @@ func (f notifyFixture) wantApplied(want uint64) {
 
 func TestNotifyOnlyOfCommittedEntries(t *testing.T) {
 	withNotifyFixture(t, func(_ *testing.T, f notifyFixture) {
-		f.replicate(2, 0, 5)
-		f.commit(2, 3)
+		f.replicate(appendArgs{term: 2, last: 5})
+		f.commit(appendArgs{term: 2, last: 3})
 		f.wantApplied(3)
 	})
 }
 
 func TestNotifyOfCommitThatOvertookRequest(t *testing.T) {
 	withNotifyFixture(t, func(_ *testing.T, f notifyFixture) {
-		f.commit(2, 5)
-		f.replicate(2, 0, 5)
+		f.commit(appendArgs{term: 2, last: 5})
+		f.replicate(appendArgs{term: 2, last: 5})
 		awaitNotification()
 		f.wantApplied(5)
 	})
@@ -105,12 +111,12 @@ func TestNotifyOfCommitThatOvertookRequest(t *testing.T) {
 func TestNotifyOfEntriesSentBeforePipeline(t *testing.T) {
 	withNotifyFixture(t, func(t *testing.T, f notifyFixture) {
 		heartbeat := &raft.AppendEntriesRequest{RPCHeader: f.follower.header, Term: 2}
-		for _, req := range []*raft.AppendEntriesRequest{f.follower.request(2, 0, 5), heartbeat} {
+		for _, req := range []*raft.AppendEntriesRequest{f.follower.request(appendArgs{term: 2, last: 5}), heartbeat} {
 			if err := f.transport.AppendEntries("n2", f.follower.to, req, new(raft.AppendEntriesResponse)); err != nil {
 				t.Fatal(err)
 			}
 		}
-		f.commit(2, 5)
+		f.commit(appendArgs{term: 2, last: 5})
 		openPipeline(t, f.transport, f.follower.to)
 		awaitNotification()
 		f.wantApplied(5)
@@ -120,18 +126,18 @@ func TestNotifyOfEntriesSentBeforePipeline(t *testing.T) {
 // The successor commits other entries at the same indexes, and the follower has not heard of it.
 func TestNotifyFromDeposedLeader(t *testing.T) {
 	withNotifyFixture(t, func(_ *testing.T, f notifyFixture) {
-		f.sender.entries(2, 0, 0, 5, 0)
-		f.replicate(2, 0, 5)
-		f.commit(3, 5)
+		f.sender.entries(appendArgs{term: 2, last: 5})
+		f.replicate(appendArgs{term: 2, last: 5})
+		f.commit(appendArgs{term: 3, last: 5})
 		f.wantApplied(0)
 	})
 }
 
 func TestNotifyFollowerWithConflictingTail(t *testing.T) {
 	withNotifyFixture(t, func(_ *testing.T, f notifyFixture) {
-		f.follower.entries(2, 0, 0, 8, 0)
-		f.replicate(3, 4, 6) // rejected, because the follower's entry 4 is of term 2
-		f.commit(3, 6)
+		f.follower.entries(appendArgs{term: 2, last: 8})
+		f.replicate(appendArgs{term: 3, prev: 4, last: 6}) // rejected, because the follower's entry 4 is of term 2
+		f.commit(appendArgs{term: 3, last: 6})
 		f.wantApplied(0)
 	})
 }
@@ -141,14 +147,14 @@ func TestNotifyDuringSnapshot(t *testing.T) {
 	for name, lastSent := range map[string]uint64{"within the snapshot": 4, "at its end": 5, "beyond it": 7} {
 		t.Run(name, func(t *testing.T) {
 			withNotifyFixture(t, func(_ *testing.T, f notifyFixture) {
-				f.follower.entries(2, 0, 0, 12, 0)
+				f.follower.entries(appendArgs{term: 2, last: 12})
 				f.follower.restoreTime = time.Second
 				var installing sync.WaitGroup
 				installing.Go(f.follower.snapshot)
 				synctest.Wait()
 
-				f.replicate(3, lastSent, lastSent)
-				f.commit(3, 8)
+				f.replicate(appendArgs{term: 3, prev: lastSent, last: lastSent})
+				f.commit(appendArgs{term: 3, last: 8})
 				installing.Wait()
 				synctest.Wait()
 				f.wantApplied(5)
@@ -176,13 +182,13 @@ func TestNotifyUnmodifiedFollower(t *testing.T) {
 
 		// The follower has eight entries of term 2, of which the leader of term 3 shares four.
 		sender := newFakeLeader(t)
-		sendPipelined(t, openPipeline(t, from, to.LocalAddr()), sender.request(2, 0, 8))
-		sender.entries(2, 0, 0, 4, 0)
-		shared := sender.request(2, 0, 4)
+		sendPipelined(t, openPipeline(t, from, to.LocalAddr()), sender.request(appendArgs{term: 2, last: 8}))
+		sender.entries(appendArgs{term: 2, last: 4})
+		shared := sender.request(appendArgs{term: 2, last: 4})
 		shared.Term = 3
 		sendPipelined(t, openPipeline(t, sender.log.Notifying(from), to.LocalAddr()), shared)
 
-		sender.entries(3, 4, 2, 8, 8)
+		sender.entries(appendArgs{term: 3, prev: 4, prevTerm: 2, last: 8, commit: 8})
 		awaitNotification()
 		if got := follower.CommitIndex(); got != 4 {
 			t.Errorf("the follower's commit index is %d, want 4", got)
@@ -192,7 +198,7 @@ func TestNotifyUnmodifiedFollower(t *testing.T) {
 
 func TestBacklogPostponesPipelineOnce(t *testing.T) {
 	withNotifyFixture(t, func(t *testing.T, f notifyFixture) {
-		f.commit(2, raftlog.MaxAppendEntries+1)
+		f.commit(appendArgs{term: 2, last: raftlog.MaxAppendEntries + 1})
 		_, err := f.transport.AppendEntriesPipeline("n2", f.follower.to)
 		if want := raft.ErrPipelineReplicationNotSupported; !errors.Is(err, want) {
 			t.Fatalf("opening the first pipeline returned %v, want %v", err, want)
@@ -203,13 +209,13 @@ func TestBacklogPostponesPipelineOnce(t *testing.T) {
 
 func TestBacklogPostponesPipelineAgainAfterAbsence(t *testing.T) {
 	withNotifyFixture(t, func(t *testing.T, f notifyFixture) {
-		f.commit(2, raftlog.MaxAppendEntries+1)
+		f.commit(appendArgs{term: 2, last: raftlog.MaxAppendEntries + 1})
 		for range 2 {
 			_, err := f.transport.AppendEntriesPipeline("n2", f.follower.to)
 			if want := raft.ErrPipelineReplicationNotSupported; !errors.Is(err, want) {
 				t.Fatalf("opening a pipeline returned %v, want %v", err, want)
 			}
-			err = f.transport.AppendEntries("n2", "nowhere", f.follower.request(2, 0, 1), new(raft.AppendEntriesResponse))
+			err = f.transport.AppendEntries("n2", "nowhere", f.follower.request(appendArgs{term: 2, last: 1}), new(raft.AppendEntriesResponse))
 			if err == nil {
 				t.Fatal("a request to an unknown address succeeded")
 			}

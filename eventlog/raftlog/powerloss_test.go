@@ -203,7 +203,7 @@ func (p *powerLoss) crash(out *runStats, stop func()) error {
 	which := p.rand.Perm(3)[:1+p.rand.IntN(3)]
 	kept := map[int]*vfs.MemFS{}
 	for _, i := range which {
-		p.net.Cut(p.servers[i].addr)
+		p.net.Partition(p.servers[i].addr)
 	}
 	for _, i := range which {
 		kept[i] = p.servers[i].fs.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: p.rand.IntN(101), RNG: p.rand})

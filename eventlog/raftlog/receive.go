@@ -46,11 +46,11 @@ type snapshotReceiver struct {
 // An incomingSnapshot is one transfer of a snapshot.
 type incomingSnapshot struct {
 	*raft.InstallSnapshotRequest
-	rpc    raft.RPC
-	ctx    context.Context // done once the transfer is discarded or installed
-	cancel context.CancelCauseFunc
-	keep   func() bool  // prevents the discarding of the transfer, unless that has begun
-	stored atomic.Int64 // bytes
+	rpc            raft.RPC
+	ctx            context.Context // done once the transfer is discarded or installed
+	cancel         context.CancelCauseFunc
+	preventDiscard func() bool // prevents the discarding of the transfer, unless that has begun
+	storedBytes    atomic.Int64
 }
 
 func (in *incomingSnapshot) sender() raft.ServerID { return raft.ServerID(in.ID) }
@@ -63,7 +63,7 @@ func newSnapshotReceiver(l *Log) *snapshotReceiver {
 func (s *snapshotReceiver) start(rpc raft.RPC, request *raft.InstallSnapshotRequest) {
 	ctx, cancel := context.WithCancelCause(s.log.ctx)
 	in := &incomingSnapshot{InstallSnapshotRequest: request, rpc: rpc, ctx: ctx, cancel: cancel}
-	in.keep = context.AfterFunc(ctx, func() {
+	in.preventDiscard = context.AfterFunc(ctx, func() {
 		s.log.cfg.Logger.Warn("discarded a Raft snapshot", "index", in.LastLogIndex, "err", context.Cause(ctx))
 		rpc.Respond(&hangUp{}, context.Cause(ctx)) // which also ends a read from the connection
 	})
@@ -101,10 +101,10 @@ func (s *snapshotReceiver) precedingTransfer(request *raft.AppendEntriesRequest)
 
 // postpone fails an AppendEntries RPC, which its sender then repeats. It discards in if that stays silent.
 func (s *snapshotReceiver) postpone(rpc raft.RPC, in *incomingSnapshot) {
-	stored := in.stored.Load()
+	stored := in.storedBytes.Load()
 	limit := max(silenceLimit, s.log.cfg.Timeouts.scale(rpcTimeout))
 	time.AfterFunc(limit, func() {
-		if in.stored.Load() == stored {
+		if in.storedBytes.Load() == stored {
 			in.cancel(errSilent)
 		}
 	})
@@ -172,7 +172,7 @@ func (s *snapshotReceiver) install(in *incomingSnapshot) error {
 		return err
 	}
 	defer func() { _ = sink.Cancel() }() // no effect after a commit; the next start removes what it leaves
-	if err := s.fill(sink, in); err != nil {
+	if err := s.copyToSink(sink, in); err != nil {
 		return err
 	}
 	request, err := s.inCurrentTerm(in)
@@ -205,8 +205,8 @@ func (s *snapshotReceiver) inCurrentTerm(in *incomingSnapshot) (*raft.InstallSna
 	}
 }
 
-// fill copies the whole snapshot to sink, and logs its progress.
-func (s *snapshotReceiver) fill(sink io.Writer, in *incomingSnapshot) error {
+// copyToSink copies the whole snapshot to sink, and logs its progress.
+func (s *snapshotReceiver) copyToSink(sink io.Writer, in *incomingSnapshot) error {
 	buffer := make([]byte, 32<<10)
 	var logged time.Time
 	for done := int64(0); done < in.Size; {
@@ -221,14 +221,14 @@ func (s *snapshotReceiver) fill(sink io.Writer, in *incomingSnapshot) error {
 		if err != nil {
 			return fmt.Errorf("after %d of %d bytes: %w", done, in.Size, err)
 		}
-		done = in.stored.Add(int64(n))
+		done = in.storedBytes.Add(int64(n))
 	}
 	return nil
 }
 
 // submit passes request on to Raft, unless in has been discarded, and waits until Raft has responded to the sender.
 func (s *snapshotReceiver) submit(in *incomingSnapshot, request *raft.InstallSnapshotRequest, data io.Reader) {
-	kept := in.keep()
+	kept := in.preventDiscard()
 	if !kept {
 		return
 	}

@@ -31,10 +31,10 @@ type transfer struct {
 	response raft.InstallSnapshotResponse
 }
 
-// beginSnapshot starts to send an empty state at the given index, and returns once the follower waits for the rest.
-func (l *fakeLeader) beginSnapshot(term, index uint64) *transfer {
+// startSnapshot starts to send an empty state at the given position, and returns once the follower waits for the rest.
+func (l *fakeLeader) startSnapshot(at eventlog.Position) *transfer {
 	state := memoryState(l.t)
-	state.Apply([]eventlog.Entry{{Index: index, Term: term}})
+	state.Apply([]eventlog.Entry{{Index: at.Index, Term: at.Term}})
 	frozen, err := state.Snapshot()
 	if err != nil {
 		l.t.Fatal(err)
@@ -48,8 +48,8 @@ func (l *fakeLeader) beginSnapshot(term, index uint64) *transfer {
 
 	members := raft.Configuration{Servers: []raft.Server{{ID: "n1", Address: l.from.LocalAddr()}}}
 	request := &raft.InstallSnapshotRequest{
-		RPCHeader: l.header, SnapshotVersion: 1, Term: term, LastLogIndex: index, LastLogTerm: term, Size: size,
-		Configuration: raft.EncodeConfiguration(members), ConfigurationIndex: 1,
+		RPCHeader: l.header, SnapshotVersion: 1, Term: at.Term, LastLogIndex: at.Index, LastLogTerm: at.Term,
+		Size: size, Configuration: raft.EncodeConfiguration(members), ConfigurationIndex: 1,
 	}
 	x := &transfer{data: body.Bytes(), last: make(chan []byte, 1), done: make(chan error, 1)}
 	go func() { x.done <- l.from.InstallSnapshot("n2", l.to, request, &x.response, x) }()
@@ -88,8 +88,10 @@ func (x *transfer) finish() error { return x.end(x.data[len(x.data)-1:]) }
 // becomeSuccessor makes later requests come from another node.
 func (l *fakeLeader) becomeSuccessor() { l.header.ID = []byte("n3") }
 
+type fileCounts struct{ unfinished, committed int }
+
 // wantFiles checks the numbers of the follower's unfinished and committed snapshots.
-func (l *fakeLeader) wantFiles(unfinished, committed int) {
+func (l *fakeLeader) wantFiles(want fileCounts) {
 	l.t.Helper()
 	synctest.Wait()
 	names, err := l.files.List("snapshots")
@@ -99,16 +101,16 @@ func (l *fakeLeader) wantFiles(unfinished, committed int) {
 	count := func(part string) int {
 		return len(slices.DeleteFunc(slices.Clone(names), func(name string) bool { return !strings.Contains(name, part) }))
 	}
-	if count("tmp-") != unfinished || count(".meta") != committed {
-		l.t.Errorf("the follower has %q, want %d unfinished and %d committed snapshots", names, unfinished, committed)
+	if count("tmp-") != want.unfinished || count(".meta") != want.committed {
+		l.t.Errorf("the follower has %q, want snapshots %+v", names, want)
 	}
 }
 
 func TestFollowerServesRaftWhileItReceivesSnapshot(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newFakeLeader(t)
-		x := l.beginSnapshot(3, 5)
-		l.wantFiles(1, 0)
+		x := l.startSnapshot(eventlog.Position{Term: 3, Index: 5})
+		l.wantFiles(fileCounts{unfinished: 1})
 
 		var vote raft.RequestVoteResponse
 		err := l.from.RequestVote("n2", l.to, &raft.RequestVoteRequest{RPCHeader: l.header, Term: 4}, &vote)
@@ -116,12 +118,12 @@ func TestFollowerServesRaftWhileItReceivesSnapshot(t *testing.T) {
 			t.Errorf("the follower did not vote: %v", err)
 		}
 		l.becomeSuccessor()
-		l.entries(4, 0, 0, 2, 2)
+		l.entries(appendArgs{term: 4, last: 2, commit: 2})
 
 		if err := x.finish(); err == nil {
 			t.Error("the follower accepted the snapshot of a deposed sender")
 		}
-		l.wantFiles(0, 0)
+		l.wantFiles(fileCounts{})
 	})
 }
 
@@ -129,12 +131,12 @@ func TestFollowerServesRaftWhileItReceivesSnapshot(t *testing.T) {
 func TestSnapshotSurvivesOutage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newFakeLeader(t)
-		x := l.beginSnapshot(3, 5)
+		x := l.startSnapshot(eventlog.Position{Term: 3, Index: 5})
 		time.Sleep(20 * time.Second)
 		if err := x.finish(); err != nil {
 			t.Errorf("the follower rejected the snapshot: %v", err)
 		}
-		l.wantFiles(0, 1)
+		l.wantFiles(fileCounts{committed: 1})
 		if at := l.state.Applied(); at.Index != 5 {
 			t.Errorf("the follower is at %+v, want index 5", at)
 		}
@@ -219,8 +221,7 @@ func TestReelectedLeaderDoesNotResendSnapshot(t *testing.T) {
 
 // offerEntry sends the entry after a snapshot at index 5 of term 3.
 func (l *fakeLeader) offerEntry(term uint64) (raft.AppendEntriesResponse, error) {
-	request := l.request(term, 5, 6)
-	request.PrevLogTerm = 3
+	request := l.request(appendArgs{term: term, prev: 5, prevTerm: 3, last: 6})
 	var response raft.AppendEntriesResponse
 	err := l.from.AppendEntries("n2", l.to, request, &response)
 	return response, err
@@ -239,7 +240,7 @@ func TestOnlyEntriesOfReelectedSenderWait(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				l := newFakeLeader(t)
-				x := l.beginSnapshot(3, 5)
+				x := l.startSnapshot(eventlog.Position{Term: 3, Index: 5})
 				defer func() { _ = x.end(nil) }()
 				l.header.ID = []byte(tc.sender)
 				if _, err := l.offerEntry(tc.term); (err != nil) != tc.postponed {
@@ -253,15 +254,15 @@ func TestOnlyEntriesOfReelectedSenderWait(t *testing.T) {
 func TestSilentTransferYieldsToReelectedSender(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newFakeLeader(t)
-		dead := l.beginSnapshot(3, 5)
-		l.entries(4, 0, 0, 0, 0)
+		dead := l.startSnapshot(eventlog.Position{Term: 3, Index: 5})
+		l.entries(appendArgs{term: 4})
 		if _, err := l.offerEntry(4); err == nil || !strings.Contains(err.Error(), "still receiving") {
 			t.Errorf("the sender got %v, want the reason why its entry must wait", err)
 		}
-		l.wantFiles(1, 0)
+		l.wantFiles(fileCounts{unfinished: 1})
 
 		time.Sleep(3 * time.Second)
-		l.wantFiles(0, 0)
+		l.wantFiles(fileCounts{})
 		if response, err := l.offerEntry(4); err != nil || response.Success {
 			t.Errorf("the sender got %+v and %v, want a rejection, after which it starts over", response, err)
 		}
@@ -274,14 +275,14 @@ func TestSilentTransferYieldsToReelectedSender(t *testing.T) {
 func TestSilenceLimitGrowsWithElectionTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newFakeLeader(t, func(c *raftlog.Config) { c.Timeouts.Election = 5 * time.Second })
-		x := l.beginSnapshot(3, 5)
+		x := l.startSnapshot(eventlog.Position{Term: 3, Index: 5})
 		if _, err := l.offerEntry(4); err == nil {
 			t.Error("the follower did not postpone the entry")
 		}
 		time.Sleep(10 * time.Second)
-		l.entries(4, 0, 0, 0, 0)
+		l.entries(appendArgs{term: 4})
 		_ = x.finish() // the response is of no use to the sender, whose term has ended
-		l.wantFiles(0, 1)
+		l.wantFiles(fileCounts{committed: 1})
 	})
 }
 
@@ -313,23 +314,23 @@ func TestSnapshotThatArrivesInElectionWaitsForTheWinner(t *testing.T) {
 	for _, reelected := range []bool{true, false} {
 		synctest.Test(t, func(t *testing.T) {
 			l := newFakeLeader(t)
-			x := l.beginSnapshot(3, 5)
+			x := l.startSnapshot(eventlog.Position{Term: 3, Index: 5})
 			request := &raft.RequestVoteRequest{RPCHeader: l.header, Term: 4}
 			if err := l.from.RequestVote("n2", l.to, request, new(raft.RequestVoteResponse)); err != nil {
 				t.Fatal(err)
 			}
 			x.last <- x.data[len(x.data)-1:]
 			time.Sleep(2 * time.Second)
-			l.wantFiles(1, 0)
+			l.wantFiles(fileCounts{unfinished: 1})
 
 			committed := 1
 			if !reelected {
 				l.becomeSuccessor()
 				committed = 0
 			}
-			l.entries(4, 0, 0, 0, 0)
+			l.entries(appendArgs{term: 4})
 			<-x.done
-			l.wantFiles(0, committed)
+			l.wantFiles(fileCounts{committed: committed})
 		})
 	}
 }
@@ -338,7 +339,7 @@ func TestSnapshotThatArrivesInElectionWaitsForTheWinner(t *testing.T) {
 func TestDiscardedTransferLosesItsConnection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newFakeLeader(t)
-		l.entries(4, 0, 0, 0, 0)
+		l.entries(appendArgs{term: 4})
 		const size = 64 << 20
 		request := &raft.InstallSnapshotRequest{
 			RPCHeader: l.header, SnapshotVersion: 1, Term: 3, LastLogIndex: 5, Size: size,
@@ -357,9 +358,9 @@ func TestDiscardedTransferLosesItsConnection(t *testing.T) {
 func TestSkippedTransferEndsWithItsTerm(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newFakeLeader(t)
-		l.entries(3, 0, 0, 5, 5)
-		x := l.beginSnapshot(3, 5)
-		l.entries(4, 0, 0, 0, 0)
+		l.entries(appendArgs{term: 3, last: 5, commit: 5})
+		x := l.startSnapshot(eventlog.Position{Term: 3, Index: 5})
+		l.entries(appendArgs{term: 4})
 		time.Sleep(time.Second)
 		if err := x.finish(); err == nil {
 			t.Error("the deposed sender got a response, want a closed connection")
@@ -372,8 +373,8 @@ func TestDiscardedTransferLogsNoError(t *testing.T) {
 		var logged bytes.Buffer
 		log := slog.New(slog.NewTextHandler(&logged, nil))
 		l := newLoggingFakeLeader(t, log)
-		l.entries(4, 0, 0, 0, 0)
-		_ = l.beginSnapshot(3, 5).finish() // fails, because its term has ended
+		l.entries(appendArgs{term: 4})
+		_ = l.startSnapshot(eventlog.Position{Term: 3, Index: 5}).finish() // fails, because its term has ended
 		synctest.Wait()
 		if !strings.Contains(logged.String(), "discarded a Raft snapshot") {
 			t.Errorf("the follower has not logged the discarded snapshot:\n%s", &logged)
@@ -393,7 +394,7 @@ func TestSnapshotOfUnknownVersionIsDiscarded(t *testing.T) {
 		if err == nil || strings.Contains(err.Error(), "version") {
 			t.Errorf("got the response %+v, %v; want a closed connection", response, err)
 		}
-		l.wantFiles(0, 0)
+		l.wantFiles(fileCounts{})
 	})
 }
 
@@ -405,13 +406,13 @@ func TestBadSnapshotIsNotInstalled(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				l := newFakeLeader(t)
-				x := l.beginSnapshot(3, 5)
+				x := l.startSnapshot(eventlog.Position{Term: 3, Index: 5})
 				if err := x.end(last(x.data[len(x.data)-1])); err == nil {
 					t.Error("the follower accepted the snapshot")
 				}
-				l.wantFiles(0, 0)
+				l.wantFiles(fileCounts{})
 				l.snapshot() // the leader's next attempt
-				l.wantFiles(0, 1)
+				l.wantFiles(fileCounts{committed: 1})
 			})
 		})
 	}
@@ -421,16 +422,16 @@ func TestNewerTransferDiscardsOlder(t *testing.T) {
 	for _, index := range []uint64{4, 5, 6} {
 		synctest.Test(t, func(t *testing.T) {
 			l := newFakeLeader(t)
-			older := l.beginSnapshot(3, 5)
-			newer := l.beginSnapshot(3, index)
-			l.wantFiles(1, 0)
+			older := l.startSnapshot(eventlog.Position{Term: 3, Index: 5})
+			newer := l.startSnapshot(eventlog.Position{Term: 3, Index: index})
+			l.wantFiles(fileCounts{unfinished: 1})
 			if err := older.finish(); err == nil {
 				t.Error("the follower acknowledged a snapshot that it has discarded")
 			}
 			if err := newer.finish(); err != nil {
 				t.Errorf("the follower rejected the newer snapshot, at index %d: %v", index, err)
 			}
-			l.wantFiles(0, 1)
+			l.wantFiles(fileCounts{committed: 1})
 		})
 	}
 }
@@ -442,10 +443,10 @@ func TestObsoleteSnapshotIsNotStored(t *testing.T) {
 	}{
 		"deposed sender": {func(l *fakeLeader) {
 			l.becomeSuccessor()
-			l.entries(4, 0, 0, 1, 0)
+			l.entries(appendArgs{term: 4, last: 1})
 		}, false},
 		"applied entries": {func(l *fakeLeader) {
-			request := l.request(3, 0, 5)
+			request := l.request(appendArgs{term: 3, last: 5})
 			request.LeaderCommitIndex = 5
 			for _, entry := range request.Entries {
 				entry.Data = nil // the later snapshot has no records
@@ -458,14 +459,14 @@ func TestObsoleteSnapshotIsNotStored(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				l := newFakeLeader(t)
-				silent := l.beginSnapshot(3, 5)
+				silent := l.startSnapshot(eventlog.Position{Term: 3, Index: 5})
 				tc.overtake(l)
 				time.Sleep(2 * time.Second)
-				l.wantFiles(0, 0)
+				l.wantFiles(fileCounts{})
 
-				wanted := l.beginSnapshot(4, 9)
-				late := l.beginSnapshot(3, 5)
-				l.wantFiles(1, 0)
+				wanted := l.startSnapshot(eventlog.Position{Term: 4, Index: 9})
+				late := l.startSnapshot(eventlog.Position{Term: 3, Index: 5})
+				l.wantFiles(fileCounts{unfinished: 1})
 				if err := silent.finish(); err == nil {
 					t.Error("the follower acknowledged a snapshot that it has discarded")
 				}
@@ -475,7 +476,7 @@ func TestObsoleteSnapshotIsNotStored(t *testing.T) {
 				if err := wanted.finish(); err != nil {
 					t.Errorf("an obsolete snapshot has displaced one that the follower needs: %v", err)
 				}
-				l.wantFiles(0, 1)
+				l.wantFiles(fileCounts{committed: 1})
 			})
 		})
 	}
@@ -485,12 +486,12 @@ func TestCloseDiscardsTransfer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		slowWrites := func(c *raftlog.Config) { c.OnWrite = func(string) { time.Sleep(time.Second) } }
 		l := newFakeLeader(t, slowWrites)
-		x := l.beginSnapshot(3, 5)
+		x := l.startSnapshot(eventlog.Position{Term: 3, Index: 5})
 		if err := l.log.Close(); err != nil {
 			t.Error(err)
 		}
 		time.Sleep(time.Second) // a transfer that outlived Close would create its file now
-		l.wantFiles(0, 0)
+		l.wantFiles(fileCounts{})
 		if err := x.finish(); err == nil {
 			t.Error("a closed log accepted the snapshot")
 		}
@@ -510,13 +511,13 @@ func TestWriteErrorInTransferIsFatal(t *testing.T) {
 					return do()
 				}
 			})
-			if err := l.beginSnapshot(3, 5).finish(); err == nil {
+			if err := l.startSnapshot(eventlog.Position{Term: 3, Index: 5}).finish(); err == nil {
 				t.Errorf("%s failed, but the follower accepted the snapshot", failing)
 			}
 			if err := <-fatal; !errors.Is(err, syscall.ENOSPC) {
 				t.Errorf("%s: the node stopped with %v, want the disk's error", failing, err)
 			}
-			l.wantFiles(0, 0)
+			l.wantFiles(fileCounts{})
 		})
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/hashicorp/raft"
 
+	"github.com/meridian-kms/meridian/eventlog"
 	"github.com/meridian-kms/meridian/eventlog/logtest"
 	"github.com/meridian-kms/meridian/eventlog/raftlog"
 	"github.com/meridian-kms/meridian/region/peer/network/memnet"
@@ -23,17 +24,28 @@ import (
 // quorum could never commit again.
 func TestAppendAfterSnapshot(t *testing.T) {
 	for name, before := range map[string]func(*fakeLeader){
-		"duplicate entries":               func(l *fakeLeader) { l.snapshot(); l.entries(3, 5, 3, 8, 5) },
-		"duplicate snapshot":              func(l *fakeLeader) { l.snapshot(); l.entries(3, 5, 3, 8, 5); l.snapshot() },
-		"stale log longer than snapshot":  func(l *fakeLeader) { l.entries(2, 0, 0, 12, 0); l.snapshot() },
-		"stale log as long as snapshot":   func(l *fakeLeader) { l.entries(2, 0, 0, 5, 0); l.snapshot() },
-		"stale entries are not committed": func(l *fakeLeader) { l.entries(2, 0, 0, 12, 0); l.snapshot(); l.entries(3, 5, 3, 5, 8) },
+		"duplicate entries": func(l *fakeLeader) {
+			l.snapshot()
+			l.entries(appendArgs{term: 3, prev: 5, prevTerm: 3, last: 8, commit: 5})
+		},
+		"duplicate snapshot": func(l *fakeLeader) {
+			l.snapshot()
+			l.entries(appendArgs{term: 3, prev: 5, prevTerm: 3, last: 8, commit: 5})
+			l.snapshot()
+		},
+		"stale log longer than snapshot": func(l *fakeLeader) { l.entries(appendArgs{term: 2, last: 12}); l.snapshot() },
+		"stale log as long as snapshot":  func(l *fakeLeader) { l.entries(appendArgs{term: 2, last: 5}); l.snapshot() },
+		"stale entries are not committed": func(l *fakeLeader) {
+			l.entries(appendArgs{term: 2, last: 12})
+			l.snapshot()
+			l.entries(appendArgs{term: 3, prev: 5, prevTerm: 3, last: 5, commit: 8})
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				l := newFakeLeader(t)
 				before(l)
-				l.entries(3, 5, 3, 8, 8)
+				l.entries(appendArgs{term: 3, prev: 5, prevTerm: 3, last: 8, commit: 8})
 				synctest.Wait()
 				if at := l.state.Applied(); at.Index != 8 || at.Term != 3 || at.Seq != 3 {
 					t.Errorf("the follower is at %+v", at)
@@ -68,7 +80,7 @@ func TestDelayedSnapshotIsIgnored(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				l := newFakeLeader(t)
 				send(l)
-				l.entries(3, 3, 3, 8, 8) // the sender of the older snapshot continues from there
+				l.entries(appendArgs{term: 3, prev: 3, prevTerm: 3, last: 8, commit: 8}) // the sender of the older snapshot continues from there
 				synctest.Wait()
 				if at := l.state.Applied(); at.Index != 8 || at.Seq != 3 {
 					t.Errorf("the follower is at %+v", at)
@@ -83,7 +95,7 @@ func TestDelayedSnapshotIsIgnored(t *testing.T) {
 func TestAppendAfterIgnoredSnapshot(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newFakeLeader(t)
-		l.entries(3, 0, 0, 20, 20)
+		l.entries(appendArgs{term: 3, last: 20, commit: 20})
 		synctest.Wait()
 		if err := l.log.Snapshot(t.Context()); err != nil {
 			t.Fatal(err)
@@ -92,7 +104,7 @@ func TestAppendAfterIgnoredSnapshot(t *testing.T) {
 			t.Fatalf("the log was not compacted: it begins at %d: %v", first, err)
 		}
 		l.snapshot()
-		l.entries(3, 5, 3, 21, 21)
+		l.entries(appendArgs{term: 3, prev: 5, prevTerm: 3, last: 21, commit: 21})
 		synctest.Wait()
 		if at := l.state.Applied(); at.Index != 21 || at.Seq != 21 {
 			t.Errorf("the follower is at %+v", at)
@@ -105,11 +117,11 @@ func TestEntriesThatArriveDuringRestore(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newFakeLeader(t)
 		l.restoreTime = time.Second
-		x := l.beginSnapshot(3, 5)
+		x := l.startSnapshot(eventlog.Position{Term: 3, Index: 5})
 		x.last <- x.data[len(x.data)-1:]
 		time.Sleep(time.Second / 2)
 
-		delayed := l.request(3, 0, 2)
+		delayed := l.request(appendArgs{term: 3, last: 2})
 		founders := raft.Configuration{Servers: []raft.Server{{ID: "a", Address: "a"}, {ID: "b", Address: "b"}}}
 		delayed.Entries[0].Type = raft.LogConfiguration
 		delayed.Entries[0].Data = raft.EncodeConfiguration(founders)
@@ -119,7 +131,7 @@ func TestEntriesThatArriveDuringRestore(t *testing.T) {
 		if err := <-x.done; err != nil {
 			t.Fatal(err)
 		}
-		l.entries(3, 5, 3, 6, 6)
+		l.entries(appendArgs{term: 3, prev: 5, prevTerm: 3, last: 6, commit: 6})
 
 		if members, _ := l.log.Members(t.Context()); len(members) != 1 {
 			t.Errorf("the follower has the members %v, want the snapshot's", members)
@@ -193,16 +205,14 @@ func newLoggingFakeLeader(t *testing.T, logger *slog.Logger, changes ...func(*ra
 	return l
 }
 
-// entries sends an AppendEntries RPC with the entries from prevIndex+1 to last, and expects
-// success.
-func (l *fakeLeader) entries(term, prevIndex, prevTerm, last, committed uint64) {
+// entries sends an AppendEntries RPC and expects success.
+func (l *fakeLeader) entries(a appendArgs) {
 	l.t.Helper()
-	req := l.request(term, prevIndex, last)
-	req.PrevLogTerm = prevTerm
-	req.LeaderCommitIndex = committed
+	req := l.request(a)
+	req.PrevLogTerm = a.prevTerm // even if zero, as in a heartbeat
 	var resp raft.AppendEntriesResponse
 	if err := l.from.AppendEntries("n2", l.to, req, &resp); err != nil || !resp.Success {
-		l.t.Errorf("follower rejected the entries after index %d: %v", prevIndex, err)
+		l.t.Errorf("follower rejected the entries after index %d: %v", a.prev, err)
 	}
 }
 
@@ -215,7 +225,7 @@ func (l *fakeLeader) snapshot() {
 // snapshotAt sends the follower an empty snapshot at the given index, of term 3, and expects success.
 func (l *fakeLeader) snapshotAt(index uint64) {
 	l.t.Helper()
-	if err := l.beginSnapshot(3, index).finish(); err != nil {
+	if err := l.startSnapshot(eventlog.Position{Term: 3, Index: index}).finish(); err != nil {
 		l.t.Errorf("follower rejected the snapshot: %v", err)
 	}
 }

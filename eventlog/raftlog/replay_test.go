@@ -15,24 +15,27 @@ import (
 func TestReplayAfterSnapshot(t *testing.T) {
 	// The follower got uncommitted entries of term 2 from the leader of term 4, which missed term 3.
 	staleTailOfLaterTerm := func(l *fakeLeader) {
-		l.entries(2, 0, 0, 5, 0)
-		l.entries(4, 5, 2, 12, 0)
-		l.sendSnapshot(5, 5)
+		l.entries(appendArgs{term: 2, last: 5})
+		l.entries(appendArgs{term: 4, prev: 5, prevTerm: 2, last: 12})
+		l.sendSnapshot(snapshotArgs{leaderTerm: 5, stateIndex: 5})
 	}
 	for name, c := range map[string]struct {
 		send func(*fakeLeader)
 		want eventlog.Position
 	}{
 		"the snapshot ends with entries that the state lacks": {
-			func(l *fakeLeader) { l.sendSnapshot(3, 3); l.entries(3, 5, 3, 8, 5) },
+			func(l *fakeLeader) {
+				l.sendSnapshot(snapshotArgs{leaderTerm: 3, stateIndex: 3})
+				l.entries(appendArgs{term: 3, prev: 5, prevTerm: 3, last: 8, commit: 5})
+			},
 			eventlog.Position{Index: 8, Term: 3, Seq: 3},
 		},
 		"and no entries follow": {
-			func(l *fakeLeader) { l.sendSnapshot(3, 3) },
+			func(l *fakeLeader) { l.sendSnapshot(snapshotArgs{leaderTerm: 3, stateIndex: 3}) },
 			eventlog.Position{Index: 5, Term: 3},
 		},
 		"stale tail of an earlier term": {
-			func(l *fakeLeader) { l.entries(2, 0, 0, 12, 0); l.snapshot() },
+			func(l *fakeLeader) { l.entries(appendArgs{term: 2, last: 12}); l.snapshot() },
 			eventlog.Position{Index: 5, Term: 3},
 		},
 		"stale tail of a later term": {
@@ -40,7 +43,10 @@ func TestReplayAfterSnapshot(t *testing.T) {
 			eventlog.Position{Index: 5, Term: 3},
 		},
 		"stale tail that the leader has overwritten": {
-			func(l *fakeLeader) { staleTailOfLaterTerm(l); l.entries(5, 5, 3, 7, 5) },
+			func(l *fakeLeader) {
+				staleTailOfLaterTerm(l)
+				l.entries(appendArgs{term: 5, prev: 5, prevTerm: 3, last: 7, commit: 5})
+			},
 			eventlog.Position{Index: 7, Term: 5, Seq: 2},
 		},
 		"stopped before the conflicting entry was deleted": {
@@ -74,11 +80,13 @@ func (l *fakeLeader) store(entries ...*raft.Log) {
 	}
 }
 
-// sendSnapshot installs a snapshot at index 5 and term 3, whose state is at stateIndex, from the leader of term.
-func (l *fakeLeader) sendSnapshot(term, stateIndex uint64) {
+type snapshotArgs struct{ leaderTerm, stateIndex uint64 }
+
+// sendSnapshot installs a snapshot at index 5 and term 3, whose state is at a.stateIndex.
+func (l *fakeLeader) sendSnapshot(a snapshotArgs) {
 	l.t.Helper()
 	state := memoryState(l.t)
-	state.Apply([]eventlog.Entry{{Index: stateIndex, Term: 3}})
+	state.Apply([]eventlog.Entry{{Index: a.stateIndex, Term: 3}})
 	frozen, err := state.Snapshot()
 	if err != nil {
 		l.t.Fatal(err)
@@ -90,7 +98,7 @@ func (l *fakeLeader) sendSnapshot(term, stateIndex uint64) {
 		l.t.Fatal(err)
 	}
 	req := &raft.InstallSnapshotRequest{
-		RPCHeader: l.header, SnapshotVersion: 1, Term: term, LastLogIndex: 5, LastLogTerm: 3, Size: size,
+		RPCHeader: l.header, SnapshotVersion: 1, Term: a.leaderTerm, LastLogIndex: 5, LastLogTerm: 3, Size: size,
 		Configuration: raft.EncodeConfiguration(raft.Configuration{}),
 	}
 	var resp raft.InstallSnapshotResponse

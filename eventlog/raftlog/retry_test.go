@@ -116,10 +116,10 @@ func TestReturningFollowerCatchesUpAtOnce(t *testing.T) {
 	for name, inject := range faults {
 		t.Run(name, func(t *testing.T) {
 			withAbsence(t, func(t *testing.T, a *absence) {
-				for _, away := range []time.Duration{3 * time.Second, 12 * time.Second, 25 * time.Second} {
+				for _, downtime := range []time.Duration{3 * time.Second, 12 * time.Second, 25 * time.Second} {
 					inject(t, a)
 					appendTo(t, a.leader, 3)
-					time.Sleep(away)
+					time.Sleep(downtime)
 					if a.follower.log.Stats().Last == a.leader.log.Stats().Last {
 						t.Fatal("the follower got the entries despite the fault")
 					}
@@ -130,7 +130,7 @@ func TestReturningFollowerCatchesUpAtOnce(t *testing.T) {
 					a.Heal()
 					time.Sleep(heartbeatGap + 250*time.Millisecond) // Raft's timer, for the retry of a snapshot
 					if got, want := a.follower.log.Stats().Last, a.leader.log.Stats().Last; got != want {
-						t.Fatalf("after an absence of %v, the follower's log ends at %d, want %d", away, got, want)
+						t.Fatalf("after an absence of %v, the follower's log ends at %d, want %d", downtime, got, want)
 					}
 				}
 			})
@@ -141,16 +141,16 @@ func TestReturningFollowerCatchesUpAtOnce(t *testing.T) {
 // Each absence ends at another point between two heartbeats.
 func TestAbsentFollowerGetsHeartbeatsWithoutBackoff(t *testing.T) {
 	withAbsence(t, func(t *testing.T, a *absence) {
-		for away := 3 * time.Second; away < 3400*time.Millisecond; away += 37 * time.Millisecond {
+		for downtime := 3 * time.Second; downtime < 3400*time.Millisecond; downtime += 37 * time.Millisecond {
 			a.crashed.Store(true)
-			time.Sleep(away)
+			time.Sleep(downtime)
 
 			before := a.heartbeats.Load()
 			a.crashed.Store(false)
 			time.Sleep(heartbeatGap)
 			synctest.Wait()
 			if a.heartbeats.Load() == before {
-				t.Fatalf("after an absence of %v, the follower got no heartbeat within %v", away, heartbeatGap)
+				t.Fatalf("after an absence of %v, the follower got no heartbeat within %v", downtime, heartbeatGap)
 			}
 		}
 	})

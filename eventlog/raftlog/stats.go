@@ -33,10 +33,10 @@ type Stats struct {
 
 	Elections      uint64 // elections started by this node
 	LeaderChanges  uint64 // leader changes observed by this node
-	SnapshotsMade  uint64 // snapshots created from local state
-	SnapshotsTaken uint64 // snapshots received from a leader and installed
-	InFlight       int    // appends in progress
-	RecentTerms    int    // new terms that this node has seen in the last minute
+	SnapshotsMade  uint64
+	SnapshotsTaken uint64
+	InFlight       int // appends in progress
+	RecentTerms    int // new terms that this node has seen in the last minute
 }
 
 // counters holds the cumulative counts reported in Stats.

@@ -31,15 +31,15 @@ func TestTail(t *testing.T) {
 		want string // entries are INDEX/TERM
 	}{
 		{"long log", func(l *fakeLeader) {
-			l.entries(3, 0, 0, 20, 18)
+			l.entries(appendArgs{term: 3, last: 20, commit: 18})
 		}, "snapshot 0, commit 18, applied 18: 17/3 18/3 19/3 20/3"},
 		{"overwritten entries", func(l *fakeLeader) {
-			l.entries(2, 0, 0, 5, 2)
-			l.entries(3, 2, 2, 3, 2)
+			l.entries(appendArgs{term: 2, last: 5, commit: 2})
+			l.entries(appendArgs{term: 3, prev: 2, prevTerm: 2, last: 3, commit: 2})
 		}, "snapshot 0, commit 2, applied 2: 1/2 2/2 3/3"},
 		{"only a snapshot", (*fakeLeader).snapshot, "snapshot 5, commit 5, applied 5:"},
 		{"stale entries after a snapshot", func(l *fakeLeader) {
-			l.entries(2, 0, 0, 7, 0)
+			l.entries(appendArgs{term: 2, last: 7})
 			l.snapshot()
 		}, "snapshot 5, commit 5, applied 5: 6/2 7/2"},
 	} {
@@ -64,7 +64,7 @@ func TestTail(t *testing.T) {
 func TestTailStopsAtByteLimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newFakeLeader(t)
-		l.entries(3, 0, 0, 20, 20)
+		l.entries(appendArgs{term: 3, last: 20, commit: 20})
 		if n := len(l.tail(1).Entries); n != 1 {
 			t.Errorf("got %d entries, want 1", n)
 		}
@@ -74,7 +74,7 @@ func TestTailStopsAtByteLimit(t *testing.T) {
 func TestTailReportsCorruptEntryWithoutStopping(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newFakeLeader(t)
-		l.entries(3, 0, 0, 5, 5)
+		l.entries(appendArgs{term: 3, last: 5, commit: 5})
 		synctest.Wait()
 		if err := l.disk.StoreLog(&raft.Log{Index: 5, Term: 3, Data: []byte("no checksum")}); err != nil {
 			t.Fatal(err)
@@ -82,7 +82,7 @@ func TestTailReportsCorruptEntryWithoutStopping(t *testing.T) {
 		if got := l.tail(1 << 20).Corrupt; !slices.Equal(got, []uint64{5}) {
 			t.Errorf("corrupt entries = %v, want [5]", got)
 		}
-		l.entries(3, 5, 3, 6, 6)
+		l.entries(appendArgs{term: 3, prev: 5, prevTerm: 3, last: 6, commit: 6})
 		if got := l.tail(1 << 20).Applied; got != 6 {
 			t.Errorf("the node then applied up to entry %d, want 6", got)
 		}

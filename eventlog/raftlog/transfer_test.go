@@ -28,7 +28,7 @@ func TestTransferPastUnreachableVoter(t *testing.T) {
 			leader := leaderOf(t, c.servers)
 			followers := followersOf(leader, c.servers)
 			unreachable, reachable := followers[i], followers[1-i]
-			c.net.Cut(unreachable.addr)
+			c.net.Partition(unreachable.addr)
 
 			if err := leader.log.Transfer(t.Context()); err != nil {
 				t.Error(err)

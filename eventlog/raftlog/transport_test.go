@@ -76,7 +76,7 @@ func TestPipelineAfterRejection(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer p.Close()
-		long := entries(raftlog.MaxAppendEntries, 40_000)
+		long := entries(raftlog.MaxAppendEntries, make([]byte, 40_000))
 		for i := range 20 {
 			args := new(raft.AppendEntriesRequest)
 			if i == 0 {
@@ -89,9 +89,9 @@ func TestPipelineAfterRejection(t *testing.T) {
 	})
 }
 
-func entries(n uint64, size int) (list []*raft.Log) {
+func entries(n uint64, data []byte) (list []*raft.Log) {
 	for i := range n {
-		list = append(list, &raft.Log{Index: i + 1, Term: 1, Data: make([]byte, size)})
+		list = append(list, &raft.Log{Index: i + 1, Term: 1, Data: data})
 	}
 	return list
 }
@@ -106,7 +106,7 @@ func TestLargeEntriesOnSlowLink(t *testing.T) {
 		there.SetBandwidth(50_000)
 		respondWith(t, follower, raft.AppendEntriesResponse{Success: true})
 		for _, c := range []struct{ each, sent int }{{100, 256}, {8_000, 8}, {60_000, 1}, {4 << 20, 1}} {
-			args, started := &raft.AppendEntriesRequest{Entries: entries(256, c.each)}, time.Now()
+			args, started := &raft.AppendEntriesRequest{Entries: entries(256, make([]byte, c.each))}, time.Now()
 			if err := leader.AppendEntries("follower", follower.LocalAddr(), args, new(raft.AppendEntriesResponse)); err != nil || len(args.Entries) != c.sent {
 				t.Errorf("%d-byte entries: sent %d, want %d: %v after %v", c.each, len(args.Entries), c.sent, err, time.Since(started))
 			}
@@ -116,7 +116,7 @@ func TestLargeEntriesOnSlowLink(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer p.Close()
-		args := &raft.AppendEntriesRequest{Entries: entries(256, 8_000)}
+		args := &raft.AppendEntriesRequest{Entries: entries(256, make([]byte, 8_000))}
 		if _, err := p.AppendEntries(args, new(raft.AppendEntriesResponse)); err != nil || args.Entries[len(args.Entries)-1].Index != 256 {
 			t.Errorf("Raft would resume after entry %d, want 256: %v", args.Entries[len(args.Entries)-1].Index, err)
 		}
@@ -133,7 +133,7 @@ func TestLargeEntriesOnSlowLink(t *testing.T) {
 
 // A voter's restart leaves the candidate with a pool full of closed connections.
 func TestVoteAfterRestart(t *testing.T) {
-	for name, ask := range map[string]func(*raftlog.Network, raft.ServerAddress) error{
+	for name, request := range map[string]func(*raftlog.Network, raft.ServerAddress) error{
 		"vote": func(n *raftlog.Network, to raft.ServerAddress) error {
 			return n.RequestVote("voter", to, new(raft.RequestVoteRequest), new(raft.RequestVoteResponse))
 		},
@@ -141,7 +141,7 @@ func TestVoteAfterRestart(t *testing.T) {
 			return n.RequestPreVote("voter", to, new(raft.RequestPreVoteRequest), new(raft.RequestPreVoteResponse))
 		},
 		"the winner's entries": func(n *raftlog.Network, to raft.ServerAddress) error {
-			args := &raft.AppendEntriesRequest{Entries: entries(1, 1)}
+			args := &raft.AppendEntriesRequest{Entries: entries(1, make([]byte, 1))}
 			return n.AppendEntries("voter", to, args, new(raft.AppendEntriesResponse))
 		},
 	} {
@@ -153,7 +153,7 @@ func TestVoteAfterRestart(t *testing.T) {
 			var requests sync.WaitGroup
 			for range 10 {
 				requests.Go(func() {
-					if err := ask(candidate, addr); err != nil {
+					if err := request(candidate, addr); err != nil {
 						t.Errorf("%s before the restart: %v", name, err)
 					}
 				})
@@ -174,7 +174,7 @@ func TestVoteAfterRestart(t *testing.T) {
 			voter = raftlog.Timeouts{}.NewTransport(stream{l, host}, nil, nil)
 			defer voter.Close()
 			respondWith(t, voter, raft.AppendEntriesResponse{})
-			if err := ask(candidate, addr); err != nil {
+			if err := request(candidate, addr); err != nil {
 				t.Errorf("%s after the restart: %v", name, err)
 			}
 		})

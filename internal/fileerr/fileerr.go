@@ -19,7 +19,7 @@ var ErrNoMmap = errors.New("the file system cannot map files into memory")
 // causes lists the common obstacles, each with the way to remove it.
 var causes = []struct {
 	errs   []error
-	remedy string
+	advice string
 }{
 	{[]error{syscall.ENOSPC, syscall.EDQUOT}, "the disk is full: make room"},
 	{[]error{syscall.EMFILE, syscall.ENFILE}, "raise the limit on open files (`ulimit -n`)"},
@@ -45,7 +45,7 @@ func Remedy(err error) string {
 	caused := func(cause error) bool { return errors.Is(err, cause) || strings.Contains(err.Error(), cause.Error()) }
 	for _, c := range causes {
 		if slices.ContainsFunc(c.errs, caused) {
-			return c.remedy
+			return c.advice
 		}
 	}
 	// ENOENT comes from a directory that could be searched. EINVAL follows from a corrupt offset or length.

@@ -10,7 +10,7 @@ import (
 	"testing"
 )
 
-func TestRemedy(t *testing.T) {
+func TestAdvice(t *testing.T) {
 	open := func(errno syscall.Errno) error { return &fs.PathError{Op: "open", Path: "raft.db", Err: errno} }
 	for _, tc := range []struct {
 		err  error

@@ -26,7 +26,7 @@ func TestIgnoresModes(t *testing.T) {
 	}
 }
 
-func TestRemedyWithoutModesIsAnotherDirectory(t *testing.T) {
+func TestAdviceWithoutModesIsAnotherDirectory(t *testing.T) {
 	got := Remedy(fmt.Errorf("%w: %w", fs.ErrPermission, ErrNoModes))
 	if !strings.Contains(got, "--data") {
 		t.Errorf("Remedy = %q, want advice to use --data", got)

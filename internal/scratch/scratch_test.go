@@ -25,9 +25,9 @@ func TestSweep(t *testing.T) {
 	}
 	release, err := scratch.Hold(held)
 	ok(t, err)
-	folder, remove, err := scratch.Folder(parent, ".x-")
+	dir, remove, err := scratch.Folder(parent, ".x-")
 	ok(t, err)
-	for path, want := range map[string]bool{left: false, held: true, other: true, folder: true} {
+	for path, want := range map[string]bool{left: false, held: true, other: true, dir: true} {
 		if _, err := os.Stat(path); (err == nil) != want {
 			t.Errorf("%s: %v, want it there: %t", path, err, want)
 		}
@@ -51,14 +51,14 @@ func TestConcurrentSweeps(t *testing.T) {
 	for range 8 {
 		all.Go(func() {
 			for range 50 {
-				folder, remove, err := scratch.Folder(parent, ".x-")
+				dir, remove, err := scratch.Folder(parent, ".x-")
 				ok(t, err)
 				f, err := scratch.File(parent, ".x-")
 				if err != nil {
 					t.Error(err)
 					return
 				}
-				ok(t, os.WriteFile(filepath.Join(folder, "in it"), nil, 0o600))
+				ok(t, os.WriteFile(filepath.Join(dir, "in it"), nil, 0o600))
 				ok(t, os.Remove(f.Name()))
 				ok(t, f.Close())
 				ok(t, remove())

@@ -1,6 +1,7 @@
 package textfile
 
 import (
+	"encoding/binary"
 	"strings"
 	"testing"
 	"unicode/utf8"
@@ -9,12 +10,10 @@ import (
 // TestDecode decodes the same text from each supported encoding and line ending.
 func TestDecode(t *testing.T) {
 	const text = "name: zoë\nkeys: 🚀\n"
-	utf16 := func(low, high int) string { // encodes text as UTF-16; low and high are the byte positions
+	utf16 := func(order binary.AppendByteOrder) string {
 		var b strings.Builder
 		for _, unit := range []uint16{'n', 'a', 'm', 'e', ':', ' ', 'z', 'o', 0xeb, '\r', '\n', 'k', 'e', 'y', 's', ':', ' ', 0xd83d, 0xde80, '\r', '\n'} {
-			pair := [2]byte{}
-			pair[low], pair[high] = byte(unit), byte(unit>>8)
-			b.Write(pair[:])
+			b.Write(order.AppendUint16(nil, unit))
 		}
 		return b.String()
 	}
@@ -23,8 +22,8 @@ func TestDecode(t *testing.T) {
 		"with a byte order mark": "\ufeff" + text,
 		"on Windows":             "\ufeff" + strings.ReplaceAll(text, "\n", "\r\n"),
 		"on an old Mac":          strings.ReplaceAll(text, "\n", "\r"),
-		"by PowerShell":          "\xff\xfe" + utf16(0, 1),
-		"in big-endian UTF-16":   "\xfe\xff" + utf16(1, 0),
+		"by PowerShell":          "\xff\xfe" + utf16(binary.LittleEndian),
+		"in big-endian UTF-16":   "\xfe\xff" + utf16(binary.BigEndian),
 	} {
 		if got, err := Decode([]byte(saved)); err != nil || got != text {
 			t.Errorf("%s: Decode = %q, %v; want %q", how, got, err, text)
@@ -40,7 +39,7 @@ func TestDecode(t *testing.T) {
 		"\ufeffname: zo\xeb\n":        "line 1: invalid UTF-8: save the file with UTF-8 encoding",
 		"a\x00\n\x00":                 "line 1: unexpected NUL character: save the file as UTF-8",
 		"\x00a\x00\n":                 "line 1: unexpected NUL character: save the file as UTF-8",
-		utf16(0, 1):                   "line 1: unexpected NUL character: save the file as UTF-8",
+		utf16(binary.LittleEndian):    "line 1: unexpected NUL character: save the file as UTF-8",
 	} {
 		got, err := Decode([]byte(saved))
 		if err != nil {

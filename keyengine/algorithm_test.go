@@ -74,12 +74,12 @@ func TestMessages(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		var asked *kmsapi.MessageType
+		var requested *kmsapi.MessageType
 		wantKind := "RAW"
 		if c.kind != "" {
-			asked, wantKind = new(kmsapi.MessageType(c.kind)), c.kind
+			requested, wantKind = new(kmsapi.MessageType(c.kind)), c.kind
 		}
-		kind, err := key.CheckMessage(a, asked, c.size)
+		kind, err := key.CheckMessage(a, requested, c.size)
 		check(t, c.algorithm+" "+c.kind, err, c.want)
 		if c.want == "" && kind != wantKind {
 			t.Errorf("%s %q: type %s", c.algorithm, c.kind, kind)

@@ -36,7 +36,7 @@ func (t *target) checkAccess(f Facts, op string, fromCiphertext bool) error {
 	if check == nil {
 		return err
 	}
-	check.request.Resource.Sealed = fromCiphertext
+	check.request.Resource.FromCiphertext = fromCiphertext
 	check.grants = keyGrants{t: t, a: a, now: f.Now, child: childOf(op, a.Input)}
 	check.policies.Grants = &check.grants
 	decision := a.evaluate(&check.request, &check.policies)
@@ -93,7 +93,7 @@ func (v *View) AuthorizeResource(f Facts, op, resource string) error {
 	}
 	q := v.resourceRequest(f, op, policy.Resource{ARN: resource, Account: a.Who.Account})
 	p := *a.Policies
-	p.Alone = true
+	p.IdentityOnly = true
 	return a.enforce(kmsapi.CheckIdentity, &q, a.evaluate(&q, &p), "")
 }
 
@@ -139,7 +139,7 @@ func (a *AuthRequest) evaluate(q *policy.Request, p *policy.Policies) policy.Dec
 	return policy.Evaluate(q, p)
 }
 
-// enforce reports a policy decision to the Decided callback and turns a denial into
+// enforce reports a policy decision to the OnDecision callback and turns a denial into
 // AccessDeniedException. The note is prepended to the error message.
 func (a *AuthRequest) enforce(check kmsapi.Check, q *policy.Request, d policy.Decision, note string) error {
 	if d.Allowed && a.Decided == nil {
@@ -149,7 +149,7 @@ func (a *AuthRequest) enforce(check kmsapi.Check, q *policy.Request, d policy.De
 	if !d.Allowed {
 		message = note + d.Message(q)
 	}
-	// Audit-only mode (Soft) still rejects operations that never work across accounts.
+	// Audit-only mode still rejects operations that never work across accounts.
 	soft := a.Soft && !d.Allowed && d.Reason != policy.NoCrossAccount
 	if a.Decided != nil {
 		a.Decided(AuthDecision{
@@ -194,7 +194,7 @@ func (v *View) authorizeNewTags(f Facts) error {
 
 // authorizeKeyRole checks that the caller may create the service-linked role that a multi-Region key
 // needs, if the account lacks it. AWS creates the role with the first such key, so an account that has
-// had one in this Region has the role. Internal requests, which have no f.Asker, are not checked.
+// had one in this Region has the role. Internal requests, which have no f.Auth, are not checked.
 func (v *View) authorizeKeyRole(f Facts) error {
 	account := f.Caller.Account
 	if f.Asker == nil || f.Asker.Accounts == nil || f.Asker.Accounts.HasMultiRegionKeyRole(account) {
@@ -225,7 +225,7 @@ func (v *View) authorizeRoleCreation(f Facts) error {
 		request.Region = "us-east-1" // IAM's only endpoint
 	}
 	policies := *auth.Policies
-	policies.Alone = true // identity policies alone decide, because there is no resource policy
+	policies.IdentityOnly = true
 	const noMessagePrefix = ""
 	return auth.enforce(kmsapi.CheckKeyRole, &request, auth.evaluate(&request, &policies), noMessagePrefix)
 }

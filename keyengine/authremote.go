@@ -29,7 +29,7 @@ func (v *View) AuthorizeReplica(f Facts, ref Ref, kind Kind, init family.Init) e
 		in.Origin = new(kmsapi.OriginType(kind.Origin))
 	}
 	auth := *f.Asker
-	auth.Given = policy.Values{"kms:multiregionkeytype": {"REPLICA"}} // overrides this condition key
+	auth.Given = policy.Values{"kms:multiregionkeytype": {"REPLICA"}}
 	auth.ViaService = viaKMS
 	auth.Input = in
 	f.Asker = &auth
@@ -113,7 +113,7 @@ func IsPermission(permission string) bool {
 	return ok && permission != "ReEncrypt"
 }
 
-// override returns the values of a condition key that is set explicitly in a.Given.
+// override returns the values of a condition key that is set explicitly in a.Overrides.
 func (a *AuthRequest) override(key string) ([]string, bool) {
 	values, ok := a.Given[key]
 	return values, ok

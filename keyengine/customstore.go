@@ -22,8 +22,8 @@ const (
 	StoreExternal = "EXTERNAL_KEY_STORE" // an external key manager behind an XKS proxy
 )
 
-// inStore reports whether keys with this origin are in a custom key store.
-func inStore(origin string) bool { return origin == StoreHSM || origin == StoreExternal }
+// inCustomStore reports whether keys with this origin are in a custom key store.
+func inCustomStore(origin string) bool { return origin == StoreHSM || origin == StoreExternal }
 
 // StoreRef identifies a custom key store within a Region.
 type StoreRef struct {

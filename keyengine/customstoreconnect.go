@@ -24,7 +24,7 @@ func (c ConnectCustomKeyStore) decide(d *draft) (any, error) {
 	case c.Unfit != nil:
 		return nil, c.Unfit
 	}
-	d.beginTransition(ref, store, Connecting)
+	d.startTransition(ref, store, Connecting)
 	return new(kmsapi.ConnectCustomKeyStoreResponse), nil
 }
 
@@ -63,13 +63,13 @@ func (c DisconnectCustomKeyStore) decide(d *draft) (any, error) {
 	if s := store.Connection.State; s == Disconnected || s == Disconnecting {
 		return nil, connectionStateError(ref, store, "It cannot be disconnected again.")
 	}
-	d.beginTransition(ref, store, Disconnecting)
+	d.startTransition(ref, store, Disconnecting)
 	return new(kmsapi.DisconnectCustomKeyStoreResponse), nil
 }
 
-// beginTransition emits the event that starts connecting or disconnecting a custom key store. It
+// startTransition emits the event that starts connecting or disconnecting a custom key store. It
 // increments the store's change counter, which makes the results of earlier attempts stale.
-func (d *draft) beginTransition(ref StoreRef, s *CustomStore, to ConnectionState) {
+func (d *draft) startTransition(ref StoreRef, s *CustomStore, to ConnectionState) {
 	d.emit(StoreConnectionChanged{Ref: ref, Connection: Connection{State: to, Change: s.Connection.Change + 1}})
 }
 
@@ -152,7 +152,7 @@ type BackingKey struct {
 // backing returns the key's backing key and custom key store, or nils if the key is not in a store.
 // It fails if the key was deleted concurrently.
 func (t *target) backing() (*BackingKey, *CustomStore, error) {
-	if !inStore(t.local.Shared.Origin) {
+	if !inCustomStore(t.local.Shared.Origin) {
 		return nil, nil, nil
 	}
 	key, err := t.parsed()

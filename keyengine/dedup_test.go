@@ -91,14 +91,14 @@ func TestEvolveCommandsBatch(t *testing.T) {
 		at := int64(start)
 		for range rapid.IntRange(1, 8).Draw(t, "records") {
 			at += rapid.Int64Range(0, keyengine.DedupWindow).Draw(t, "later")
-			answers := make([]keyengine.CommandReply, rapid.IntRange(1, 12).Draw(t, "commands"))
-			for i := range answers {
+			replies := make([]keyengine.CommandReply, rapid.IntRange(1, 12).Draw(t, "commands"))
+			for i := range replies {
 				if n := rapid.IntRange(0, 20).Draw(t, "command"); n > 0 {
-					answers[i] = keyengine.CommandReply{Dedup: dedupKey(n), Operation: "CreateKey", Reply: fmt.Append(nil, at, i)}
+					replies[i] = keyengine.CommandReply{Dedup: dedupKey(n), Operation: "CreateKey", Reply: fmt.Append(nil, at, i)}
 				}
-				keyengine.EvolveCommands(&alone, at, answers[i:i+1])
+				keyengine.EvolveCommands(&alone, at, replies[i:i+1])
 			}
-			keyengine.EvolveCommands(&together, at, answers)
+			keyengine.EvolveCommands(&together, at, replies)
 			if got, want := rowstest.All(&together, nil, nil), rowstest.All(&alone, nil, nil); !slices.Equal(got, want) {
 				t.Fatalf("rows are %q, want %q", got, want)
 			}

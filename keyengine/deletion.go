@@ -21,7 +21,7 @@ type ScheduleKeyDeletion struct {
 // machine schedule the deletion. A primary that still has replicas becomes PendingReplicaDeletion, and
 // has no deletion date yet.
 func (c ScheduleKeyDeletion) decide(d *draft) (any, error) {
-	t, err := d.manage(d.facts, "ScheduleKeyDeletion", c.Request.KeyId)
+	t, err := d.resolveAndCheck(d.facts, "ScheduleKeyDeletion", c.Request.KeyId)
 	if err != nil {
 		return nil, err
 	}
@@ -55,7 +55,7 @@ type CancelKeyDeletion struct {
 }
 
 func (c CancelKeyDeletion) decide(d *draft) (any, error) {
-	t, err := d.manage(d.facts, "CancelKeyDeletion", c.Request.KeyId)
+	t, err := d.resolveAndCheck(d.facts, "CancelKeyDeletion", c.Request.KeyId)
 	if err != nil {
 		return nil, err
 	}

@@ -30,7 +30,7 @@ func RemoteDenial(err *kmsapi.Error, check kmsapi.Check, key arn.Key, kind Kind,
 	}
 }
 
-// RepeatCheck repeats the check that denied a KMS request, for the callbacks in f.Asker to observe. f describes
+// RepeatCheck repeats the check that denied a KMS request, for the callbacks in f.Auth to observe. f describes
 // that request, and v is the state of the Region that made the check.
 func (v *View) RepeatCheck(f Facts, d *kmsapi.Denial) error {
 	permission := strings.TrimPrefix(d.Action, "kms:")

@@ -58,7 +58,7 @@ type (
 		Account string `cbor:"1,keyasint"`
 		Name    string `cbor:"2,keyasint"`
 	}
-	// PeerSeen records the highest life (recovery epoch) that another Region has announced.
+	// PeerSeen records the highest life that another Region has announced.
 	PeerSeen struct {
 		Region string `cbor:"1,keyasint"`
 		Life   uint64 `cbor:"2,keyasint"`

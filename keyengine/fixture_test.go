@@ -118,8 +118,8 @@ func (w *fixture) decide(s *testRegion, acct string, c keyengine.Command) (keyen
 	}
 	for _, e := range d.Events {
 		keyengine.Evolve(s.rows, s.place, e)
-		if made, ok := e.(keyengine.GrantCreated); ok && made.Grant.Name != "" {
-			w.renameGrant(made.GrantID)
+		if created, ok := e.(keyengine.GrantCreated); ok && created.Grant.Name != "" {
+			w.renameGrant(created.GrantID)
 		}
 	}
 	s.log = append(s.log, d.Events...)

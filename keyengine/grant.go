@@ -63,7 +63,7 @@ type CreateGrant struct {
 }
 
 func (c CreateGrant) decide(d *draft) (any, error) {
-	t, err := d.manage(d.facts, "CreateGrant", c.Request.KeyId)
+	t, err := d.resolveAndCheck(d.facts, "CreateGrant", c.Request.KeyId)
 	if err != nil {
 		return nil, err
 	}

@@ -137,7 +137,7 @@ func takesContext(op string) bool {
 func (g *Grant) matches(context map[string]string) bool {
 	// One request can be checked against many grants, so a large context is neither copied nor sorted.
 	if len(g.Equals) > 0 {
-		equal := len(context) == len(g.Equals) && slices.Equal(folded(pairsOf(context)), folded(g.Equals))
+		equal := len(context) == len(g.Equals) && slices.Equal(lowerNames(pairsOf(context)), lowerNames(g.Equals))
 		if !equal {
 			return false
 		}
@@ -164,8 +164,8 @@ func hasPair(context map[string]string, p Pair) bool {
 	return false
 }
 
-// folded returns a sorted copy of pairs with the names in lower case.
-func folded(pairs []Pair) []Pair {
+// lowerNames returns a sorted copy of pairs with the names in lower case.
+func lowerNames(pairs []Pair) []Pair {
 	out := slices.Clone(pairs)
 	for i := range out {
 		out[i].Name = strings.ToLower(out[i].Name)

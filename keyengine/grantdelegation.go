@@ -17,11 +17,11 @@ func (g *Grant) CanDelegate(child *Grant) bool {
 	if g.SourceARN != "" && child.SourceARN != g.SourceARN {
 		return false
 	}
-	if len(g.Equals) > 0 && !slices.Equal(folded(child.Equals), folded(g.Equals)) {
+	if len(g.Equals) > 0 && !slices.Equal(lowerNames(child.Equals), lowerNames(g.Equals)) {
 		return false
 	}
-	given := append(folded(child.Equals), folded(child.Subset)...)
-	for _, p := range folded(g.Subset) {
+	given := append(lowerNames(child.Equals), lowerNames(child.Subset)...)
+	for _, p := range lowerNames(g.Subset) {
 		if !slices.Contains(given, p) {
 			return false
 		}

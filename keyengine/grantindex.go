@@ -178,10 +178,10 @@ func (x *GrantIndex) constraintOf(s *grantSlot, g *Grant) (constraint, pairsDige
 		return bySource, digestPairs([]Pair{{Value: g.SourceARN}})
 	}
 	if len(g.Equals) > 0 {
-		return equality, digestPairs(folded(g.Equals))
+		return equality, digestPairs(lowerNames(g.Equals))
 	}
 	best, fewest := pairsDigest{}, -1
-	for _, p := range folded(g.Subset) {
+	for _, p := range lowerNames(g.Subset) {
 		d, n := digestPairs([]Pair{p}), 0
 		candidate := grantSlot{operations: s.operations, constraint: subset, digest: d}
 		for b := range candidate.buckets() {
@@ -267,7 +267,7 @@ func (x *GrantIndex) lists(query GrantQuery) (lists [][]uint32) {
 	if x.equal+x.subset == 0 { // no grant is indexed by encryption context
 		return lists
 	}
-	given := folded(pairsOf(query.Context)) // names are case-insensitive
+	given := lowerNames(pairsOf(query.Context)) // names are case-insensitive
 	if x.equal > 0 {
 		add(equality, digestPairs(given))
 	}

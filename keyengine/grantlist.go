@@ -40,7 +40,7 @@ func (v *View) indexedGrant(r GrantRef) *Grant {
 
 // ListGrants returns a page of a key's grants in ID order.
 func (v *View) ListGrants(f Facts, in *kmsapi.ListGrantsRequest) (*kmsapi.ListGrantsResponse, error) {
-	t, err := v.manage(f, "ListGrants", in.KeyId)
+	t, err := v.resolveAndCheck(f, "ListGrants", in.KeyId)
 	if err != nil {
 		return nil, err
 	}

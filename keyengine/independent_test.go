@@ -113,15 +113,15 @@ func TestPendingReplicasFitOneMessage(t *testing.T) {
 	regions := []string{
 		"eu-west-1", "eu-west-2", "eu-west-3", "eu-north-1", "eu-south-1", "ap-south-1", "ap-east-1", "sa-east-1", "us-west-1", "us-west-2",
 	}
-	made := 0
+	created := 0
 	for _, region := range regions {
 		if _, _, err := w.call(w.byRegion["us-east-1"], account, "ReplicateKey", w.expand(to(region))); err != nil {
 			break
 		}
-		made++
+		created++
 	}
-	if made != 8 {
-		t.Errorf("%d replicas with the largest policy at a time, not 8", made)
+	if created != 8 {
+		t.Errorf("%d replicas with the largest policy at a time, not 8", created)
 	}
 	wantLimit(t, w, "ReplicateKey", to("us-west-2"))
 	ref := keyengine.Ref{Account: account, KeyID: w.names["$k1"]}

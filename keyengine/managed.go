@@ -76,7 +76,7 @@ func (c MakeManagedKey) decide(d *draft) (any, error) {
 	if err := d.checkRef(ref); err != nil || !ok || c.Material.ID.IsZero() || arn.IsMultiRegion(c.KeyID) {
 		return nil, validationError("invalid alias, account, key ID or key material for an AWS managed key")
 	}
-	if _, made := d.alias(c.Account, c.Alias); made {
+	if _, exists := d.alias(c.Account, c.Alias); exists {
 		return nil, nil
 	}
 	record := family.Record{
@@ -129,8 +129,8 @@ func (v *View) missingManagedKey(f Facts, id string) (alias string, ok bool) {
 	if _, ok = managedBy(name.ID); !ok {
 		return "", false
 	}
-	_, made := v.alias(f.Caller.Account, name.ID)
-	return name.ID, !made
+	_, exists := v.alias(f.Caller.Account, name.ID)
+	return name.ID, !exists
 }
 
 // managed reports whether the key is an AWS managed key. Such keys always have the same rotation
@@ -153,13 +153,13 @@ func (v *View) managedKeys(account string) uint64 {
 func (v *View) withPredefined(account string) *View {
 	overlay := rows.NewOverlay(v.rows)
 	services, placeholder := managedServices, canonical.Marshal(new(Alias))
-	made := keysWith(v.rows, aliasRow(account, arn.AWSAliasPrefix), len(services))
+	existing := keysWith(v.rows, aliasRow(account, arn.AWSAliasPrefix), len(services))
 	for _, service := range services {
 		if !service.listed {
 			continue
 		}
 		row := aliasRow(account, service.alias())
-		if !slices.ContainsFunc(made, func(other []byte) bool { return bytes.Equal(row, other) }) {
+		if !slices.ContainsFunc(existing, func(other []byte) bool { return bytes.Equal(row, other) }) {
 			overlay.Put(row, placeholder)
 		}
 	}

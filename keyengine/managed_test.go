@@ -11,7 +11,7 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/policy"
 )
 
-func (w *fixture) makeManaged(s *testRegion, alias string) (keyengine.Decision, error) {
+func (w *fixture) createManaged(s *testRegion, alias string) (keyengine.Decision, error) {
 	return w.decide(s, "", keyengine.MakeManagedKey{
 		Account: account, Alias: alias, KeyID: w.newKeyID(false), Material: w.newMaterial(s),
 	})
@@ -47,7 +47,7 @@ func TestEveryPredefinedAlias(t *testing.T) {
 	}
 	ids := map[string]bool{}
 	for i, alias := range names {
-		if _, err := w.makeManaged(at, alias); err != nil {
+		if _, err := w.createManaged(at, alias); err != nil {
 			t.Fatalf("%s: %v", alias, err)
 		}
 		key := w.names[fmt.Sprintf("$k%d", i+1)]
@@ -90,7 +90,7 @@ func TestManagedKeysAreNotCounted(t *testing.T) {
 	at := w.byRegion["us-east-1"]
 	keys := func(n uint64) { at.rows.Put([]byte("c/keys/"+account), binary.BigEndian.AppendUint64(nil, n)) }
 	keys(keyengine.MaxKeysPerAccount)
-	if _, err := w.makeManaged(at, "alias/aws/s3"); err != nil {
+	if _, err := w.createManaged(at, "alias/aws/s3"); err != nil {
 		t.Fatal(err)
 	}
 	wantLimit(t, w, "CreateKey", `{}`)
@@ -133,7 +133,7 @@ func TestMissingManagedKeys(t *testing.T) {
 			t.Errorf("%q names a missing managed key: %t, want %t", id, got, want)
 		}
 	}
-	if _, err := w.makeManaged(w.byRegion["us-east-1"], "alias/aws/s3"); err != nil {
+	if _, err := w.createManaged(w.byRegion["us-east-1"], "alias/aws/s3"); err != nil {
 		t.Fatal(err)
 	}
 	if got := v.MissingManagedKeys(f, "DescribeKey", &kmsapi.DescribeKeyRequest{KeyId: new("alias/aws/s3")}); len(got) > 0 {
@@ -165,7 +165,7 @@ func TestManagedKeyPolicies(t *testing.T) {
 		w := newFixture("us-east-1")
 		at := w.byRegion["us-east-1"]
 		at.place.DropIn = true // a request counts as made through the key's service
-		if _, err := w.makeManaged(at, "alias/aws/"+c.service); err != nil {
+		if _, err := w.createManaged(at, "alias/aws/"+c.service); err != nil {
 			t.Fatal(err)
 		}
 		err := w.try(t, at, w.caller(t, policy.User, "user/u", account, nil), c.op, `{"KeyId":"$k1"`+c.more+`}`)

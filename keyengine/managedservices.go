@@ -34,111 +34,112 @@ var managedServices = []managedService{
 		{sid: "Allow decrypt", actions: "Decrypt", condition: via("$service")},
 	}},
 	{name: "appflow", protects: "AppFlow data", id: "appflow-2", statements: statements{
-		through("Amazon AppFlow", grantActions), revocable, describeByName("AppFlow Service"),
-		through("S3", "Decrypt").when(via("s3")), through("SecretManager", grantActions).when(via("secretsmanager")),
+		allowVia("Amazon AppFlow", grantActions), revocable, describeByName("AppFlow Service"),
+		allowVia("S3", "Decrypt").when(via("s3")), allowVia("SecretManager", grantActions).when(via("secretsmanager")),
 	}},
 	{name: "backup", listed: true, protects: "Backup data", id: "backup-1", statements: statements{
-		through("Backup", "CreateGrant Decrypt GenerateDataKey*").named(throughSid("Backup", "Backup Storage")),
+		allowVia("Backup", "CreateGrant Decrypt GenerateDataKey*").named(viaSid("Backup", "Backup Storage")),
 		revocable,
 	}},
 	{name: "cloud9", protects: "Cloud9 data", id: "cloud9-1", statements: statements{
-		through("Cloud9", noGrantActions), readOnly,
+		allowVia("Cloud9", noGrantActions), readOnly,
 	}},
 	{name: "codeartifact", protects: "CodeArtifact data", id: "codeartifact-1", statements: statements{
-		through("Amazon CodeArtifact", grantActions), revocable, describeByName("CodeArtifact Service"),
+		allowVia("Amazon CodeArtifact", grantActions), revocable, describeByName("CodeArtifact Service"),
 	}},
 	{name: "codecommit", protects: "CodeCommit repositories", id: "codecommit-2", statements: statements{
-		through("CodeCommit", noGrantActions), readOnly,
+		allowVia("CodeCommit", noGrantActions), readOnly,
 	}},
 	{name: "connect", protects: "Connect data", id: "connect-3", statements: statements{
-		through("Connect", "CreateGrant "+readActions), describeKey("Connect").named(directlySid("Connect")), revocable,
+		allowVia("Connect", "CreateGrant "+readActions), describeKey("Connect").named(directlySid("Connect")),
+		revocable,
 		denyWithout("Restrict direct usage", "kms:ViaService"),
 		denyWithout("Restrict usage to Connect data", "kms:EncryptionContext:aws:connect:OrganizationId"),
-		through("S3", "Decrypt").when(via("s3")), through("KVS", "Decrypt").when(via("kinesisvideo")),
+		allowVia("S3", "Decrypt").when(via("s3")), allowVia("KVS", "Decrypt").when(via("kinesisvideo")),
 	}},
 	{name: "dax", protects: "DAX data", id: "dax-1", statements: statements{
-		through("DAX", listActions), revocable,
+		allowVia("DAX", listActions), revocable,
 	}},
 	{name: "dms", protects: "DMS data", id: "dms-1", statements: statements{
-		through("DMS", listActions), revocable,
+		allowVia("DMS", listActions), revocable,
 	}},
 	{name: "dynamodb", listed: true, protects: "DynamoDB data", id: "dynamodb-3", statements: statements{
-		through("Amazon DynamoDB", grantActions).when(viaAnyRegion), revocable,
+		allowVia("Amazon DynamoDB", grantActions).when(viaAnyRegion), revocable,
 		describeKey("DynamoDB").named(directlySid("DynamoDB")),
 	}},
 	{name: "ebs", endpoint: "ec2", listed: true, protects: "EBS volumes", id: "ebs-2", statements: statements{
-		through("EBS", grantActions), revocable,
+		allowVia("EBS", grantActions), revocable,
 	}},
 	{name: "ecr", protects: "ECR data", id: "ecr-1", statements: statements{
-		through("Amazon ECR", grantActions+" RetireGrant"), revocable,
+		allowVia("Amazon ECR", grantActions+" RetireGrant"), revocable,
 	}},
 	{name: "eks", protects: "EKS data", id: "eks-1", statements: statements{
-		through("Amazon EKS", grantActions), revocable, describeKey("the EKS Service"),
+		allowVia("Amazon EKS", grantActions), revocable, describeKey("the EKS Service"),
 	}},
 	{name: "elasticache", protects: "ElastiCache data", id: "elasticache-1", statements: statements{
-		through("ElastiCache Service", listActions), revocable, describeKey("ElastiCache service principals"),
+		allowVia("ElastiCache Service", listActions), revocable, describeKey("ElastiCache service principals"),
 	}},
 	{
 		name: "elasticfilesystem", listed: true, protects: "EFS filesystems", id: "elasticfilesystem-1",
-		statements: statements{accessTo("EFS", grantActions), revocable},
+		statements: statements{allowAccessTo("EFS", grantActions), revocable},
 	},
 	{
 		name: "es", listed: true, id: "es-2",
 		protects: "Amazon OpenSearch Service (successor to Amazon Elasticsearch Service) data",
 		statements: statements{
-			through("OpenSearch Service", grantActions), revocable, describeKey("OpenSearch service principals"),
+			allowVia("OpenSearch Service", grantActions), revocable, describeKey("OpenSearch service principals"),
 		},
 	},
 	{name: "fsx", protects: "FSx data", id: "fsx-1", statements: statements{
-		through("FSx", listActions), revocable,
+		allowVia("FSx", listActions), revocable,
 	}},
 	{name: "glue", listed: true, protects: "Glue data", id: "glue-1", statements: statements{
-		through("Glue", grantActions), revocable,
+		allowVia("Glue", grantActions), revocable,
 	}},
 	{name: "imagebuilder", protects: "EC2 Image Builder data", id: "imagebuilder-1", statements: statements{
-		through("Amazon EC2 Image Builder", grantActions), revocable, describeKey("the EC2 Image Builder Service"),
+		allowVia("Amazon EC2 Image Builder", grantActions), revocable, describeKey("the EC2 Image Builder Service"),
 	}},
 	{name: "kafka", protects: "Kafka data", id: "kafka-1", statements: statements{
-		through("Kafka", listActions), revocable,
+		allowVia("Kafka", listActions), revocable,
 	}},
 	{name: "kendra", protects: "Kendra data", id: "kendra-1", statements: statements{
-		through("Amazon Kendra", grantActions), revocable, describeKey("Kendra Service"),
+		allowVia("Amazon Kendra", grantActions), revocable, describeKey("Kendra Service"),
 	}},
 	{name: "kinesis", listed: true, protects: "Kinesis streams", id: "kinesis-1", statements: statements{
-		through("Amazon Kinesis", noGrantActions), readOnly,
+		allowVia("Amazon Kinesis", noGrantActions), readOnly,
 	}},
 	{name: "kinesisvideo", protects: "Kinesis Video Streams data", id: "kinesisvideo-1", statements: statements{
-		through("Kinesis Video Streams", grantActions), revocable,
+		allowVia("Kinesis Video Streams", grantActions), revocable,
 	}},
 	{name: "lambda", listed: true, protects: "Lambda functions", id: "awslambda", statements: statements{
-		through("AWS Lambda", grantActions), revocable,
+		allowVia("AWS Lambda", grantActions), revocable,
 	}},
 	{name: "lex", protects: "Lex data", id: "lex-1", statements: statements{
-		through("lex", grantActions), revocable,
+		allowVia("lex", grantActions), revocable,
 	}},
 	{name: "lightsail", protects: "Lightsail data", id: "lightsail-1", statements: statements{
-		through("Lightsail", noGrantActions), readOnly, describeByName("Lightsail"),
+		allowVia("Lightsail", noGrantActions), readOnly, describeByName("Lightsail"),
 	}},
 	{name: "mq", protects: "Amazon MQ data", id: "mq-1", statements: statements{
-		accessTo("Amazon MQ", "CreateGrant Decrypt DescribeKey GenerateDataKey* Encrypt ReEncrypt*").
+		allowAccessTo("Amazon MQ", "CreateGrant Decrypt DescribeKey GenerateDataKey* Encrypt ReEncrypt*").
 			when(via("mq", "elasticfilesystem")),
 		revocable,
 	}},
 	{name: "rds", listed: true, protects: "RDS database volumes", id: "rds-2", statements: statements{
-		through("RDS", listActions), revocable,
+		allowVia("RDS", listActions), revocable,
 	}},
 	{name: "redshift", listed: true, protects: "Redshift clusters", id: "redshift-3", statements: statements{
-		through("RedShift", grantActions),
-		through("RedShift-Serverless", grantActions).when(via("redshift-serverless")), revocable,
+		allowVia("RedShift", grantActions),
+		allowVia("RedShift-Serverless", grantActions).when(via("redshift-serverless")), revocable,
 	}},
 	{name: "s3", listed: true, protects: "S3 objects", id: "s3-2", statements: statements{
-		through("S3", noGrantActions), readOnly,
+		allowVia("S3", noGrantActions), readOnly,
 	}},
 	{
 		name: "secretsmanager", listed: true, protects: "Secrets Manager data", id: "secretsmanager-2",
 		statements: statements{
-			through("AWS Secrets Manager", "Encrypt Decrypt ReEncrypt* CreateGrant DescribeKey"),
-			through("AWS Secrets Manager", "GenerateDataKey*").when(viaAnyRegion), revocable,
+			allowVia("AWS Secrets Manager", "Encrypt Decrypt ReEncrypt* CreateGrant DescribeKey"),
+			allowVia("AWS Secrets Manager", "GenerateDataKey*").when(viaAnyRegion), revocable,
 		},
 	},
 	{name: "ses", protects: "SES data", id: "ses-2", statements: statements{
@@ -156,7 +157,7 @@ var managedServices = []managedService{
 		},
 	}},
 	{name: "sns", listed: true, protects: "SNS data", id: "sns-2", statements: statements{
-		through("SNS", "Decrypt GenerateDataKey* CreateGrant ListGrants DescribeKey"), revocable,
+		allowVia("SNS", "Decrypt GenerateDataKey* CreateGrant ListGrants DescribeKey"), revocable,
 		{
 			sid: "Allow SNS to decrypt archived messages", principal: globalService, actions: "Decrypt",
 			condition: `"StringEquals":{"aws:SourceAccount":"$account"},` +
@@ -164,23 +165,23 @@ var managedServices = []managedService{
 		},
 	}},
 	{name: "sqs", listed: true, protects: "SQS messages", id: "sqs-1", statements: statements{
-		through("SQS", grantActions).named(throughSid("Simple Queue Service (SQS)", "SQS")), revocable,
+		allowVia("SQS", grantActions).named(viaSid("Simple Queue Service (SQS)", "SQS")), revocable,
 	}},
 	{name: "ssm", listed: true, protects: "SSM parameters", id: "ssm-1", statements: statements{
-		through("SSM", noGrantActions), readOnly,
+		allowVia("SSM", noGrantActions), readOnly,
 	}},
 	{name: "timestream", protects: "Timestream data", id: "timestream-1", statements: statements{
-		through("Amazon Timestream", grantActions), revocable, describeKey("the Timestream Service"),
+		allowVia("Amazon Timestream", grantActions), revocable, describeKey("the Timestream Service"),
 	}},
 	{name: "translate", protects: "Translate data", id: "translate-1", statements: statements{
-		through("Amazon Translate", grantActions), revocable, describeByName("Translate Service"),
+		allowVia("Amazon Translate", grantActions), revocable, describeByName("Translate Service"),
 	}},
 	{name: "workspaces", protects: "WorkSpaces data", id: "workspaces-1", statements: statements{
-		through("Workspaces", listActions),
+		allowVia("Workspaces", listActions),
 		{sid: readOnly.sid, principal: accountRoot, actions: "Describe* RevokeGrant List* Get*"},
 	}},
 	{name: "xray", listed: true, protects: "X-Ray traces", id: "xray-1", statements: statements{
-		through("X-Ray", grantActions), revocable, describeByName("X-Ray Service"),
+		allowVia("X-Ray", grantActions), revocable, describeByName("X-Ray Service"),
 	}},
 }
 
@@ -215,18 +216,18 @@ func acmGrant(operations string) string {
 		`"Bool":{"kms:GrantIsForAWSResource":"true"}`
 }
 
-// through returns the statement that allows actions through the key's own service.
-func through(title, actions string) managedStatement {
-	return managedStatement{sid: throughSid(title, title), actions: actions, condition: via("$service")}
+// allowVia returns the statement that allows actions through the key's own service.
+func allowVia(title, actions string) managedStatement {
+	return managedStatement{sid: viaSid(title, title), actions: actions, condition: via("$service")}
 }
 
-func throughSid(title, again string) string {
+func viaSid(title, again string) string {
 	return "Allow access through " + title + " for all principals in the account that are authorized to use " + again
 }
 
-// accessTo is like through, with the other wording that AWS uses.
-func accessTo(title, actions string) managedStatement {
-	return through(title, actions).named(strings.Replace(throughSid(title, title), "through", "to", 1))
+// allowAccessTo is like allowVia, with the other wording that AWS uses.
+func allowAccessTo(title, actions string) managedStatement {
+	return allowVia(title, actions).named(strings.Replace(viaSid(title, title), "through", "to", 1))
 }
 
 // describeKey returns the statement that lets the key's own service read its metadata.

@@ -78,7 +78,7 @@ func sharedMetadata(p Place, region string, ref Ref, r *family.Record) *kmsapi.K
 	if r.Multi {
 		m.MultiRegionConfiguration = configuration(p, region, ref, r)
 	}
-	if spec.Rotates && !r.Current.IsZero() && !inStore(r.Origin) { // only rotatable keys expose a material ID
+	if spec.Rotates && !r.Current.IsZero() && !inCustomStore(r.Origin) { // only rotatable keys expose a material ID
 		m.CurrentKeyMaterialId = new(r.Current.String())
 	}
 	return m

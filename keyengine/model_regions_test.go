@@ -50,8 +50,8 @@ func (m *model) grant(k *modelKey, c *modelCall) string {
 	return ""
 }
 
-// makeManaged models the creation of the AWS managed key for alias/aws/s3.
-func (m *model) makeManaged(region, id, material string) {
+// createManaged models the creation of the AWS managed key for alias/aws/s3.
+func (m *model) createManaged(region, id, material string) {
 	k := &modelKey{
 		id: id, managed: true, state: "Enabled", initialized: true, created: m.now,
 		modelShared: modelShared{

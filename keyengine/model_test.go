@@ -42,9 +42,9 @@ type modelShared struct {
 }
 
 type modelMaterial struct {
-	id, how string // how is the rotation type; empty for initial and pending imported material
-	rotated int64
-	text    string // description of imported material
+	id, rotationType string // rotationType is the rotation type; empty for initial and pending imported material
+	rotated          int64
+	text             string // description of imported material
 }
 
 // modelKey is the reference model's state for a key in one Region.
@@ -414,10 +414,10 @@ func (m *model) rotation(k *modelKey, c *modelCall) string {
 	}
 	rotations := 0
 	for _, mat := range k.materials {
-		if mat.how == "ON_DEMAND" {
+		if mat.rotationType == "ON_DEMAND" {
 			rotations++
 		}
-		if mat.how == "ON_DEMAND" && mat.id == k.pending { // the request joins the rotation in progress
+		if mat.rotationType == "ON_DEMAND" && mat.id == k.pending { // the request joins the rotation in progress
 			return ""
 		}
 	}
@@ -439,10 +439,10 @@ func (m *model) rotation(k *modelKey, c *modelCall) string {
 	return ""
 }
 
-func (m *model) startRotation(k *modelKey, region, material, how string) {
-	k.materials = append(slices.Clone(k.materials), modelMaterial{id: material, how: how})
+func (m *model) startRotation(k *modelKey, region, material, rotationType string) {
+	k.materials = append(slices.Clone(k.materials), modelMaterial{id: material, rotationType: rotationType})
 	k.pending, k.pendingAt, k.held[material] = material, m.now, 0
-	if how == "AUTOMATIC" {
+	if rotationType == "AUTOMATIC" {
 		k.next = m.now + int64(k.period)*day
 	}
 	if k.everywhere(region, material) {
@@ -470,7 +470,7 @@ func (k *modelKey) activate(now int64) {
 		if mat := &k.materials[i]; mat.id == k.pending {
 			mat.rotated = now
 			if k.external {
-				mat.how = "ON_DEMAND"
+				mat.rotationType = "ON_DEMAND"
 			}
 		}
 	}

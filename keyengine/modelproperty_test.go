@@ -119,8 +119,8 @@ func (run *modelRun) call(t tb, c *modelCall, count func(string, string)) {
 	case "CreateKey":
 		c.generatedID = run.w.names[fmt.Sprintf("$k%d", run.w.keys)]
 	case "CreateGrant":
-		if made, ok := reply.(*kmsapi.CreateGrantResponse); ok && err == nil {
-			c.generatedID = *made.GrantId
+		if created, ok := reply.(*kmsapi.CreateGrantResponse); ok && err == nil {
+			c.generatedID = *created.GrantId
 		}
 	}
 	c.body["material"] = run.w.names[fmt.Sprintf("$m%d", run.w.secrets)]
@@ -131,10 +131,10 @@ func (run *modelRun) call(t tb, c *modelCall, count func(string, string)) {
 	if err != nil && len(events) > 0 {
 		t.Fatalf("%s: refused with %d events", c.op, len(events))
 	}
-	if made, ok := reply.(*kmsapi.CreateGrantResponse); ok && err == nil {
+	if created, ok := reply.(*kmsapi.CreateGrantResponse); ok && err == nil {
 		k, _ := run.m.find(c.region, c.text("KeyId"))
-		if _, there := k.grants[*made.GrantId]; !there {
-			t.Fatalf("CreateGrant %v created %s, but the model treated it as a duplicate", c.body, *made.GrantId)
+		if _, there := k.grants[*created.GrantId]; !there {
+			t.Fatalf("CreateGrant %v created %s, but the model treated it as a duplicate", c.body, *created.GrantId)
 		}
 	}
 	count(c.op, want)
@@ -207,10 +207,10 @@ func (run *modelRun) managed(t tb, region string) {
 	if run.m.aliases[region]["alias/aws/s3"] != nil {
 		return
 	}
-	if _, err := run.w.makeManaged(run.w.byRegion[region], "alias/aws/s3"); err != nil {
+	if _, err := run.w.createManaged(run.w.byRegion[region], "alias/aws/s3"); err != nil {
 		t.Fatalf("managed: %v", err)
 	}
-	run.m.makeManaged(region, run.w.names[fmt.Sprintf("$k%d", run.w.keys)], run.w.names[fmt.Sprintf("$m%d", run.w.secrets)])
+	run.m.createManaged(region, run.w.names[fmt.Sprintf("$k%d", run.w.keys)], run.w.names[fmt.Sprintf("$m%d", run.w.secrets)])
 }
 
 // compare checks that the engine and the model show clients the same state in every Region.

@@ -92,7 +92,7 @@ func (k *modelKey) showRotation(out *strings.Builder, region string, now int64) 
 		began = k.pendingAt
 	}
 	for _, mat := range k.materials {
-		if mat.id == k.pending && mat.how == "AUTOMATIC" {
+		if mat.id == k.pending && mat.rotationType == "AUTOMATIC" {
 			began = 0
 		}
 	}
@@ -121,7 +121,7 @@ func (k *modelKey) showRotation(out *strings.Builder, region string, now int64) 
 		if k.external {
 			imported = fmt.Sprintf("%t %d %q", here, until, mat.text)
 		}
-		fmt.Fprintf(out, "  material %s %s %s %d %s\n", mat.id, state, mat.how, mat.rotated, imported)
+		fmt.Fprintf(out, "  material %s %s %s %d %s\n", mat.id, state, mat.rotationType, mat.rotated, imported)
 	}
 }
 

@@ -49,8 +49,7 @@ func (c ReplicateKey) decide(d *draft) (any, error) {
 				"Try again when those replicas are no longer Creating.", t.arn)
 	}
 
-	// A Region's life is a counter that increases when it loses part of its log. With this value, the
-	// destination can tell whether it may have created the replica before and lost it.
+	// With this value, the destination can tell whether it may have created the replica before and lost it.
 	destinationLife := d.Peer(region)
 	replicate := family.Replicate{To: region, Init: init, Life: destinationLife}
 	if err := d.runFamily(t, replicate); err != nil {
@@ -139,15 +138,14 @@ func (d *draft) checkReplicaRegion(region string) error {
 	return validationError(unknown, region)
 }
 
-// multiRegionKey resolves a key, authorizes op and checks the key state, as View.manage does. It
-// also requires a multi-Region key. other is the Region that the request names, used in error
-// messages.
+// multiRegionKey resolves a key, authorizes op and checks the key state, as View.resolveAndCheck does. It also
+// requires a multi-Region key. other is the Region that the request names, used in error messages.
 func (d *draft) multiRegionKey(op string, id *string, other string) (*target, error) {
-	t, err := d.manage(d.facts, op, id)
+	t, err := d.resolveAndCheck(d.facts, op, id)
 	if err != nil {
 		return nil, err
 	}
-	t.other = other
+	t.errorDetail = other
 	if !t.local.Shared.Multi {
 		return nil, t.rejectionError(&family.Rejection{Cause: family.NotMultiRegion})
 	}

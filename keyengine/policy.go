@@ -15,7 +15,7 @@ const policyName = "default"
 type PutKeyPolicy struct{ Request *kmsapi.PutKeyPolicyRequest }
 
 func (c PutKeyPolicy) decide(d *draft) (any, error) {
-	t, err := d.manage(d.facts, "PutKeyPolicy", c.Request.KeyId)
+	t, err := d.resolveAndCheck(d.facts, "PutKeyPolicy", c.Request.KeyId)
 	if err != nil {
 		return nil, err
 	}
@@ -53,7 +53,7 @@ func (v *View) initialPolicy(account, given string) (text string, doc *policy.Do
 // GetKeyPolicy returns a key's default or AWS_RAM policy. Deleted principals appear as their unique
 // IDs.
 func (v *View) GetKeyPolicy(f Facts, in *kmsapi.GetKeyPolicyRequest) (*kmsapi.GetKeyPolicyResponse, error) {
-	t, err := v.manage(f, "GetKeyPolicy", in.KeyId)
+	t, err := v.resolveAndCheck(f, "GetKeyPolicy", in.KeyId)
 	if err != nil {
 		return nil, err
 	}
@@ -70,7 +70,7 @@ func (v *View) GetKeyPolicy(f Facts, in *kmsapi.GetKeyPolicyRequest) (*kmsapi.Ge
 
 // ListKeyPolicies returns a key's policy names: "default", plus "AWS_RAM" if the key is shared.
 func (v *View) ListKeyPolicies(f Facts, in *kmsapi.ListKeyPoliciesRequest) (*kmsapi.ListKeyPoliciesResponse, error) {
-	t, err := v.manage(f, "ListKeyPolicies", in.KeyId)
+	t, err := v.resolveAndCheck(f, "ListKeyPolicies", in.KeyId)
 	if err != nil {
 		return nil, err
 	}

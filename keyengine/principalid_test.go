@@ -119,8 +119,8 @@ func TestRecreatedRoleLosesGrants(t *testing.T) {
 	w := newRoleFixture(t)
 	w.as(w.admin, "PutKeyPolicy", `{"KeyId":"$k1","Policy":"`+quote(delegatingPolicy())+`"}`)
 	grant := `{"KeyId":"$k1","GranteePrincipal":"` + app + `","RetiringPrincipal":"` + app + `","Operations":["DescribeKey"],"Name":"n"}`
-	made := w.as(w.admin, "CreateGrant", grant).(*kmsapi.CreateGrantResponse)
-	retire := `{"KeyId":"arn:aws:kms:us-east-1:111122223333:key/$k1","GrantId":"` + *made.GrantId + `","DryRun":true}`
+	created := w.as(w.admin, "CreateGrant", grant).(*kmsapi.CreateGrantResponse)
+	retire := `{"KeyId":"arn:aws:kms:us-east-1:111122223333:key/$k1","GrantId":"` + *created.GrantId + `","DryRun":true}`
 	if !w.may("DescribeKey") || codeOf(w.try(t, w.s, w.role(), "RetireGrant", retire)) != "DryRunOperationException" {
 		t.Error("the role that has the grant is denied")
 	}

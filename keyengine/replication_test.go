@@ -128,7 +128,7 @@ func TestRejectedReplica(t *testing.T) {
 	w.must(t, "us-east-1", "ReplicateKey", `{"KeyId":"$k1","ReplicaRegion":"eu-west-1"}`)
 	ref := keyengine.Ref{Account: account, KeyID: w.names["$k1"]}
 	l, _ := us.view().Family(ref)
-	if _, err := w.decide(eu, "", keyengine.ReceiveRecord{Record: l.Shared, Refuse: "not allowed"}); err != nil {
+	if _, err := w.decide(eu, "", keyengine.ReceiveRecord{Record: l.Shared, RejectReason: "not allowed"}); err != nil {
 		t.Fatal(err)
 	}
 	if eu.view().Keys(account) != 0 {
@@ -143,8 +143,8 @@ func TestRejectedReplica(t *testing.T) {
 	w.check(t)
 }
 
-// TestStaleMessagesAreIgnored checks that messages from a sender's earlier life (recovery epoch)
-// have no effect, even if they arrived before the new life was known.
+// TestStaleMessagesAreIgnored checks that messages from a sender's earlier life have no effect, even if they
+// arrived before the new life was known.
 func TestStaleMessagesAreIgnored(t *testing.T) {
 	w, us, eu, ref := replicated(t)
 	w.must(t, "us-east-1", "RotateKeyOnDemand", `{"KeyId":"$k1"}`)
@@ -153,10 +153,10 @@ func TestStaleMessagesAreIgnored(t *testing.T) {
 	before := keyengine.Sender{Region: "us-east-1", Life: 1}
 	pending := []keyengine.NewMaterial{{ID: l.Shared.Pending}}
 	commands := []keyengine.Command{
-		keyengine.ReceiveRecord{Record: l.Shared, Carried: pending, By: before},
-		keyengine.FinishCreate{Ref: ref, Materials: pending, By: before},
-		keyengine.ReceiveStatus{Ref: ref, Status: family.StatusOf("us-east-1", theirs), By: before},
-		keyengine.Hear{Ref: ref, By: before, Life: 1},
+		keyengine.ReceiveRecord{Record: l.Shared, Carried: pending, Sender: before},
+		keyengine.FinishCreate{Ref: ref, Materials: pending, Sender: before},
+		keyengine.ReceiveStatus{Ref: ref, Status: family.StatusOf("us-east-1", theirs), Sender: before},
+		keyengine.Hear{Ref: ref, Sender: before, Life: 1},
 	}
 	w.decide(eu, "", keyengine.SeePeer{Region: "us-east-1", Life: 2})
 	for _, c := range commands {
@@ -164,21 +164,20 @@ func TestStaleMessagesAreIgnored(t *testing.T) {
 			t.Errorf("%s of an earlier life: %v, %v", c.Operation(), d.Events, err)
 		}
 	}
-	now := keyengine.ReceiveRecord{Record: l.Shared, Carried: pending, By: keyengine.Sender{Region: "us-east-1", Life: 2}}
+	now := keyengine.ReceiveRecord{Record: l.Shared, Carried: pending, Sender: keyengine.Sender{Region: "us-east-1", Life: 2}}
 	if d, err := w.decide(eu, "", now); err != nil || len(d.Materials) != 1 {
 		t.Errorf("the same record in the new life: %v, %v", d.Events, err)
 	}
 	w.check(t)
 }
 
-// TestHearRecordsSenderLife checks that a recovery response updates the sender's known life
-// (recovery epoch).
+// TestHearRecordsSenderLife checks that a recovery response updates the sender's known life.
 func TestHearRecordsSenderLife(t *testing.T) {
 	w, _, eu, ref := replicated(t)
 	w.decide(eu, "", keyengine.BeginLife{Life: 2})
 	l, _ := eu.view().Family(ref)
-	answer := keyengine.Hear{Ref: ref, By: keyengine.Sender{Region: "us-east-1", Life: 3}, Life: 2, Version: l.Shared.Version}
-	if _, err := w.decide(eu, "", answer); err != nil || eu.view().Peer("us-east-1") != 3 {
+	response := keyengine.Hear{Ref: ref, Sender: keyengine.Sender{Region: "us-east-1", Life: 3}, Life: 2, Version: l.Shared.Version}
+	if _, err := w.decide(eu, "", response); err != nil || eu.view().Peer("us-east-1") != 3 {
 		t.Errorf("life %d is known: %v", eu.view().Peer("us-east-1"), err)
 	}
 	w.check(t)

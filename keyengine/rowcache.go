@@ -34,8 +34,8 @@ func NewestView(r rows.Reader, p Place, k RowCache) *View {
 // equals the snapshot's.
 func FrozenView(r rows.Reader, p Place, k RowCache) *View { return &View{rows: r, place: p, cache: k} }
 
-// over returns a View of r, an overlay on v's rows, that shares v's cache.
-func (v *View) over(r rows.Reader) *View {
+// withOverlay returns a View of r, an overlay on v's rows, that shares v's cache.
+func (v *View) withOverlay(r rows.Reader) *View {
 	return &View{rows: r, place: v.place, cache: v.cache, newest: v.newest}
 }
 

@@ -90,7 +90,7 @@ func (s *scenario) run(t *testing.T, d *datadriven.TestData) string {
 	case "next":
 		return s.next(s.region(t, d, arg(0)))
 	case "managed":
-		dec, err := s.w.makeManaged(s.region(t, d, arg(0)), arg(1))
+		dec, err := s.w.createManaged(s.region(t, d, arg(0)), arg(1))
 		return s.formatEvents(t, dec.Events, err)
 	case "connect":
 		failure := ""

@@ -94,7 +94,7 @@ func TestListSharedKeys(t *testing.T) {
 	for range 3 {
 		w.must(t, "us-east-1", "CreateKey", `{}`)
 	}
-	if _, err := w.makeManaged(s, "alias/aws/s3"); err != nil {
+	if _, err := w.createManaged(s, "alias/aws/s3"); err != nil {
 		t.Fatal(err)
 	}
 	for range 2 {

@@ -55,7 +55,7 @@ func newStateFixture(t tb, kind keyKind, state, op string) *stateFixture {
 	w := &stateFixture{fixture: newFixture("us-east-1", "eu-west-1"), t: t, kind: kind}
 	w.at = w.byRegion["us-east-1"]
 	if kind.role == "managed" {
-		if _, err := w.makeManaged(w.at, "alias/aws/s3"); err != nil {
+		if _, err := w.createManaged(w.at, "alias/aws/s3"); err != nil {
 			t.Fatal(err)
 		}
 		return w

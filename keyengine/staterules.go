@@ -13,7 +13,7 @@ func (t *target) checkState(op string) error {
 	if err := t.checkOwner(op); err != nil {
 		return err
 	}
-	if inStore(t.local.Shared.Origin) { // for these keys AWS reports origin and availability before the state
+	if inCustomStore(t.local.Shared.Origin) { // for these keys AWS reports origin and availability before the state
 		if err := t.checkOriginAllows(op); err != nil {
 			return err
 		}
@@ -46,7 +46,7 @@ func (t *target) checkOriginAllows(op string) error {
 		}
 	case "GenerateDataKeyPair", "GenerateDataKeyPairWithoutPlaintext",
 		"RotateKeyOnDemand", "GetKeyRotationStatus", "ListKeyRotations":
-		if !inStore(origin) {
+		if !inCustomStore(origin) {
 			return nil
 		}
 	case "GetParametersForImport", "ImportKeyMaterial", "DeleteImportedKeyMaterial":
@@ -93,22 +93,22 @@ func (t *target) rejectionError(r *family.Rejection) error {
 	case cause == family.AlreadyExists && t.op == "ReplicateKey":
 		return replicaExistsError()
 	case cause == family.TargetNotEnabled: // use the table's error for the state of the target Region's replica
-		keyName = t.view.place.keyARN(t.other, t.ref)
+		keyName = t.view.place.keyARN(t.errorDetail, t.ref)
 		cause = family.CauseOf(r.State)
 	case cause == family.NoReplica: // this message of the table has the bare key ID
 		keyName = t.ref.KeyID
 	case cause == family.MaterialPending:
 		const format = "New key material (id: %s) cannot be imported into KMS key %s, " +
 			"because another key material (id: %s) is pending rotation."
-		return apiError(kmsapi.KMSInvalidStateException, format, t.other, keyName, t.local.Shared.Pending)
-	case cause == family.NotEverywhere:
+		return apiError(kmsapi.KMSInvalidStateException, format, t.errorDetail, keyName, t.local.Shared.Pending)
+	case cause == family.NotImportedByAll:
 		return apiError(kmsapi.KMSInvalidStateException,
 			"Cannot perform key material rotation: "+
 				"Key material has not been imported for replicas of the Multi-Region key.")
 	case cause == family.MaterialKnown:
 		return apiError(kmsapi.IncorrectKeyMaterialException,
 			"Key material (id: %s) being imported as NEW_KEY_MATERIAL is already associated with KMS key %s.",
-			t.other, keyName)
+			t.errorDetail, keyName)
 	case cause == family.MaterialUnknown && !t.local.Shared.Current.IsZero():
 		// The request names material that is not the key's. Report the current material as the expected one.
 		return wrongMaterialError(t.local.Shared.Current.String())

@@ -16,7 +16,7 @@ const MaxTagsPerKey = 50
 type TagResource struct{ Request *kmsapi.TagResourceRequest }
 
 func (c TagResource) decide(d *draft) (any, error) {
-	t, err := d.manage(d.facts, "TagResource", c.Request.KeyId)
+	t, err := d.resolveAndCheck(d.facts, "TagResource", c.Request.KeyId)
 	if err != nil {
 		return nil, err
 	}
@@ -36,7 +36,7 @@ func (c TagResource) decide(d *draft) (any, error) {
 type UntagResource struct{ Request *kmsapi.UntagResourceRequest }
 
 func (c UntagResource) decide(d *draft) (any, error) {
-	t, err := d.manage(d.facts, "UntagResource", c.Request.KeyId)
+	t, err := d.resolveAndCheck(d.facts, "UntagResource", c.Request.KeyId)
 	if err != nil {
 		return nil, err
 	}
@@ -147,7 +147,7 @@ func mergeTags(under, over []family.Tag) []family.Tag {
 
 // ListResourceTags returns a page of a key's tags, sorted by tag key.
 func (v *View) ListResourceTags(f Facts, in *kmsapi.ListResourceTagsRequest) (*kmsapi.ListResourceTagsResponse, error) {
-	t, err := v.manage(f, "ListResourceTags", in.KeyId)
+	t, err := v.resolveAndCheck(f, "ListResourceTags", in.KeyId)
 	if err != nil {
 		return nil, err
 	}

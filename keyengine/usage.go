@@ -109,7 +109,7 @@ func (v *View) lastUse(ref Ref) (*usageEntry, bool) { return load[usageEntry](v.
 // GetKeyLastUsage returns the key's latest cryptographic use in this Region. Tracking starts when
 // the key is created.
 func (v *View) GetKeyLastUsage(f Facts, in *kmsapi.GetKeyLastUsageRequest) (*kmsapi.GetKeyLastUsageResponse, error) {
-	t, err := v.manage(f, "GetKeyLastUsage", in.KeyId)
+	t, err := v.resolveAndCheck(f, "GetKeyLastUsage", in.KeyId)
 	if err != nil {
 		return nil, err
 	}

@@ -91,7 +91,7 @@ func (r *Relay) noteAttempt(m *relay.Message, sentMillis int64, batched bool, re
 	}
 	r.attempts.add(a)
 	// The clock may have been adjusted since, so keep the duration between 0 and the message's timeout.
-	took := min(time.Duration(r.config.Region.Now()-sentMillis)*time.Millisecond, m.Patience)
+	took := min(time.Duration(r.config.Region.Now()-sentMillis)*time.Millisecond, m.Timeout)
 	r.log.Debug("sent a replication message",
 		"to", a.To, "key", a.KeyID, "message", a.Name, "result", a.Result, "took", max(took, 0))
 }

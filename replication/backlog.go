@@ -21,7 +21,7 @@ func (r *Relay) Backlog(term, since uint64, overdue func() ([]keyengine.Ref, err
 	if s == nil || s.term != term {
 		return b, errNoReport
 	}
-	s.withMachine(func() { b = s.machine.BeginBacklog(since) })
+	s.withMachine(func() { b = s.machine.StartBacklog(since) })
 	refs, err := overdue()
 	if err != nil {
 		return b, err

@@ -33,7 +33,7 @@ type BatchBody struct {
 }
 
 func (b *BatchBody) validate() error {
-	return validateParts(b.Parts, KindRecord, KindStatus, KindAsk)
+	return validateParts(b.Parts, KindRecord, KindStatus, KindQuery)
 }
 
 func validateParts(parts []Item, kinds ...Kind) error {
@@ -95,7 +95,7 @@ func (s *session) sendBatch(messages []*relay.Message) {
 		s.send(messages[0])
 		return
 	}
-	ctx, cancel := context.WithTimeout(s.ctx, messages[0].Patience)
+	ctx, cancel := context.WithTimeout(s.ctx, messages[0].Timeout)
 	defer cancel()
 
 	var batch BatchBody
@@ -118,14 +118,14 @@ func (s *session) sendBatch(messages []*relay.Message) {
 
 	sentMillis := s.config.Region.Now()
 	to, life := sent[0].To, sent[0].Life // the messages of one step of the state machine share a life
-	answer, envelope, batchErr := s.request(ctx, to, life, KindBatch, canonical.Marshal(&batch), nil)
+	batchResp, envelope, batchErr := s.request(ctx, to, life, KindBatch, canonical.Marshal(&batch), nil)
 
 	outcomes := make([]relay.Event, 0, len(sent))
 	for i, m := range sent {
 		var response *relay.Answer
 		err := batchErr // a failed request fails every part
 		if batchErr == nil {
-			response, err = s.handlePartResponse(ctx, batch.Parts[i].Kind, i, len(sent), answer, envelope)
+			response, err = s.handlePartResponse(ctx, batch.Parts[i].Kind, i, len(sent), batchResp, envelope)
 		}
 		if errors.Is(err, errCannotOpen) {
 			s.spawn(func() { s.send(m) })
@@ -142,17 +142,17 @@ func (s *session) sendBatch(messages []*relay.Message) {
 // not decrypt that message's key material, it stores the peer's current HPKE public key (sealing
 // key) and returns errCannotOpen.
 func (s *session) handlePartResponse(
-	ctx context.Context, kind Kind, i, parts int, a *AnswerBody, e *Envelope,
+	ctx context.Context, kind Kind, i, parts int, a *ResponseBody, e *Envelope,
 ) (*relay.Answer, error) {
 	switch {
-	case a.Code == CodeRetry, a.Code == CodeRefused: // applies to the whole batch
+	case a.Code == CodeRetry, a.Code == CodeRejected: // applies to the whole batch
 		return s.handleResponse(ctx, kind, a, e)
 	case a.Code != CodeBatch || len(a.Parts) != parts:
 		return nil, fmt.Errorf("invalid response to a batch of %d replication messages: "+
 			"got response code %d with %d results, want one result per message", parts, a.Code, len(a.Parts))
 	}
 	part := a.Parts[i]
-	own, err := DecodeBody[AnswerBody](part.Body)
+	own, err := DecodeBody[ResponseBody](part.Body)
 	if err != nil {
 		return nil, err
 	}
@@ -174,16 +174,16 @@ func (e *Envelope) withPart(p Item) *Envelope {
 
 // serveBatch serves a batch request. It queues all parts for the state machine together, so that
 // their proposals can share a group commit, and returns one response per part.
-func (s *session) serveBatch(ctx context.Context, e *Envelope) (*AnswerBody, error) {
+func (s *session) serveBatch(ctx context.Context, e *Envelope) (*ResponseBody, error) {
 	b, err := decodeRequest[BatchBody](e.Body)
 	if err != nil {
 		return nil, err
 	}
 	type partState struct {
-		message *relay.Message // nil if decoding alone produced resp or err
-		answer  <-chan *relay.Answer
-		resp    *AnswerBody
-		err     error
+		message  *relay.Message // nil if decoding alone produced resp or err
+		response <-chan *relay.Answer
+		resp     *ResponseBody
+		err      error
 	}
 	parts := make([]partState, len(b.Parts))
 	var events []relay.Event
@@ -192,19 +192,19 @@ func (s *session) serveBatch(ctx context.Context, e *Envelope) (*AnswerBody, err
 		p.message, p.resp, p.err = s.decodeMessage(ctx, e.withPart(b.Parts[i]))
 		if p.message != nil {
 			var unregister func()
-			p.answer, unregister = s.pending.register(p.message)
+			p.response, unregister = s.pending.register(p.message)
 			defer unregister()
 			events = append(events, p.message)
 		}
 	}
 	s.inbox.put(events...)
 
-	out := &AnswerBody{Code: CodeBatch}
+	out := &ResponseBody{Code: CodeBatch}
 	size := 0
 	for i, p := range parts {
 		var sealed *Sealed // the response's encrypted key material
 		if p.message != nil {
-			p.resp, sealed, p.err = s.await(ctx, p.message, p.answer)
+			p.resp, sealed, p.err = s.await(ctx, p.message, p.response)
 		}
 		// If the part failed, its response is a rejection or a request to retry.
 		request := b.Parts[i]
@@ -213,7 +213,7 @@ func (s *session) serveBatch(ctx context.Context, e *Envelope) (*AnswerBody, err
 		// If the response does not fit, the peer must send the part again. The first one is always included,
 		// so that every batch makes progress.
 		if size > 0 && size+part.size() > maxBatch {
-			part.Body, part.Sealed = canonical.Marshal(&AnswerBody{Code: CodeRetry}), nil
+			part.Body, part.Sealed = canonical.Marshal(&ResponseBody{Code: CodeRetry}), nil
 		}
 		size += part.size()
 		out.Parts = append(out.Parts, part)

@@ -39,7 +39,7 @@ func TestBatchingReducesEnvelopes(t *testing.T) {
 		if n := sent() - before; n > 3*keys {
 			t.Errorf("%d envelopes for %d keys", n, keys)
 		}
-		fx.sameSecrets(refs[keys-1], east, west)
+		fx.sameMaterials(refs[keys-1], east, west)
 	})
 }
 
@@ -52,7 +52,7 @@ func TestBatchesOnLossyNetwork(t *testing.T) {
 		}
 		fx.do(west, keyengine.AdvanceSealingKey{Step: 5})
 		for _, ref := range fx.replicateMany(20, 5*time.Minute) {
-			fx.sameSecrets(ref, east, west)
+			fx.sameMaterials(ref, east, west)
 		}
 	})
 }
@@ -83,14 +83,14 @@ func TestInvalidBatchPartIsIsolated(t *testing.T) {
 		}}))
 		var codes []replication.Code
 		for _, part := range a.Parts {
-			own, err := replication.DecodeBody[replication.AnswerBody](part.Body)
+			own, err := replication.DecodeBody[replication.ResponseBody](part.Body)
 			if err != nil {
 				t.Fatal(err)
 			}
 			codes = append(codes, own.Code)
 		}
-		refused := replication.CodeRefused
-		if want := []replication.Code{replication.CodeOK, refused, refused, refused, replication.CodeOK}; !slices.Equal(codes, want) {
+		rejected := replication.CodeRejected
+		if want := []replication.Code{replication.CodeOK, rejected, rejected, rejected, replication.CodeOK}; !slices.Equal(codes, want) {
 			t.Errorf("response codes %v, want %v", codes, want)
 		}
 		if fx.regions[east].family(ref).Shared.Version != l.Shared.Version {

@@ -10,17 +10,17 @@ type Kind string
 
 // Request kinds.
 const (
-	KindRecord Kind = "rec" // a key record, with encrypted key material
-	KindStatus Kind = "st"  // a replica's status report to the primary
-	KindDigest Kind = "dig" // an anti-entropy digest
-	KindKey    Kind = "key" // a link probe, which announces the sender's public sealing key
-	KindPre    Kind = "pre" // a precheck for a new replica or a handoff
-	KindAsk    Kind = "ask" // a query from a Region that is recovering from log loss
-	KindBatch  Kind = "par" // a batch of KindRecord, KindStatus and KindAsk messages
+	KindRecord   Kind = "rec" // a key record, with encrypted key material
+	KindStatus   Kind = "st"  // a replica's status report to the primary
+	KindDigest   Kind = "dig" // an anti-entropy digest
+	KindProbe    Kind = "key" // a link probe, which announces the sender's public sealing key
+	KindPrecheck Kind = "pre"
+	KindQuery    Kind = "ask" // a query from a Region that is recovering from log loss
+	KindBatch    Kind = "par" // a batch of KindRecord, KindStatus and KindQuery messages
 )
 
 // Kinds lists all request kinds.
-var Kinds = []Kind{KindRecord, KindStatus, KindDigest, KindKey, KindPre, KindAsk, KindBatch}
+var Kinds = []Kind{KindRecord, KindStatus, KindDigest, KindProbe, KindPrecheck, KindQuery, KindBatch}
 
 // MaxEnvelope is the maximum size of an encoded envelope, in bytes.
 const MaxEnvelope = 512 << 10

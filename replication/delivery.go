@@ -48,7 +48,7 @@ func (s *session) watchDelivery(peer string, ref keyengine.Ref) (d *delivery) {
 		local := s.state.Family(ref)
 		obligations := family.Obligations(s.config.Place.Region, local)
 		needed := slices.Contains(obligations, family.Obligation{To: peer, What: family.SendRecord})
-		if !needed || s.state.Dues(ref, peer, Confirmed{}).Record > s.state.now {
+		if !needed || s.state.Dues(ref, peer, AckedStatus{}).Record > s.state.now {
 			return
 		}
 		d = &delivery{peer: peer, ref: ref, version: local.Shared.Version, done: make(chan struct{})}

@@ -13,7 +13,7 @@ import (
 func TestDigestHashIsStable(t *testing.T) {
 	first := Entry{Account: "111122223333", KeyID: "mrk-1234abcd12ab34cd56ef1234567890ab", Version: family.Version{Epoch: 1, Seq: 1}}
 	later := first
-	later.Version.Seq, later.Inc, later.SV = 300, family.Version{Gen: 2, GenBy: "eu-west-1"}, 7
+	later.Version.Seq, later.Incarnation, later.StatusVersion = 300, family.Version{Gen: 2, GenBy: "eu-west-1"}, 7
 	var inv digestBuckets
 	inv.put(first.Ref(), first, true)
 	inv.sums()

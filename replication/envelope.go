@@ -37,7 +37,7 @@ type Envelope struct {
 	Version   uint8
 	ClusterID string
 	Src       string
-	SrcLife   uint64 // the sender's life (recovery epoch)
+	SrcLife   uint64
 	Dst       string
 	Kind      Kind
 	Body      []byte // canonical CBOR of the body type for Kind

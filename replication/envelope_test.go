@@ -50,7 +50,7 @@ func samples() map[string]any {
 	key := &replication.KeyBody{Nonce: nonce, Step: 4, Public: []byte{9, 9}, LifeSeen: 1}
 	digest := &replication.DigestBody{
 		Nonce: nonce, Sums: make([]byte, 4096), Buckets: []byte{1, 200}, More: true,
-		Entries: []replication.Entry{{Account: account, KeyID: "mrk-1", Version: family.Version{Epoch: 1}, Inc: family.Version{Epoch: 1}, SV: 3}},
+		Entries: []replication.Entry{{Account: account, KeyID: "mrk-1", Version: family.Version{Epoch: 1}, Incarnation: family.Version{Epoch: 1}, StatusVersion: 3}},
 	}
 	return map[string]any{
 		"record": record,
@@ -59,11 +59,11 @@ func samples() map[string]any {
 			Applied: family.Version{Gen: 1, GenBy: west, Epoch: 2}, Held: []family.MaterialID{id(1)}, Ready: 2, Reason: "because",
 		}},
 		"key":    key,
-		"pre":    &replication.ConsentBody{Nonce: nonce, Pre: replication.ConsentRequest{Operation: replication.PreReplicate, Partition: "aws", Account: account, KeyID: "mrk-1", From: east, Init: family.Init{By: caller}}},
+		"pre":    &replication.PrecheckBody{Nonce: nonce, Request: replication.ConsentRequest{Operation: replication.PreReplicate, Partition: "aws", Account: account, KeyID: "mrk-1", From: east, Init: family.Init{By: caller}}},
 		"digest": digest,
-		"answer": &replication.AnswerBody{
-			Request: [32]byte{5}, Code: replication.CodeNewer, Version: family.Version{Epoch: 1}, Inc: family.Version{Epoch: 1}, SV: 2,
-			Lacks: []family.MaterialID{id(2)}, Reason: "r", FaultCode: "f", Key: key, Record: record, Digest: digest,
+		"answer": &replication.ResponseBody{
+			Request: [32]byte{5}, Code: replication.CodeNewer, Version: family.Version{Epoch: 1}, Incarnation: family.Version{Epoch: 1}, StatusVersion: 2,
+			Missing: []family.MaterialID{id(2)}, Reason: "r", ErrorCode: "f", Key: key, Record: record, Digest: digest,
 		},
 		"batch": &replication.BatchBody{Parts: []replication.Item{
 			{Kind: replication.KindRecord, Body: []byte{0xa0}, Sealed: &replication.Sealed{Step: 3, Enc: []byte{1}, Boxes: []replication.Box{{ID: id(1), Ciphertext: []byte{2}}}}},
@@ -87,11 +87,11 @@ func decodeAs(name string, b []byte) (any, error) {
 	case "key":
 		return some(replication.DecodeBody[replication.KeyBody](b))
 	case "pre":
-		return some(replication.DecodeBody[replication.ConsentBody](b))
+		return some(replication.DecodeBody[replication.PrecheckBody](b))
 	case "digest":
 		return some(replication.DecodeBody[replication.DigestBody](b))
 	case "answer":
-		return some(replication.DecodeBody[replication.AnswerBody](b))
+		return some(replication.DecodeBody[replication.ResponseBody](b))
 	case "batch":
 		return some(replication.DecodeBody[replication.BatchBody](b))
 	}
@@ -144,8 +144,8 @@ func TestBounds(t *testing.T) {
 	envelope := func(f func(*replication.Envelope)) []byte {
 		return change("envelope", func(v any) { f(v.(*replication.Envelope)) })
 	}
-	response := func(f func(*replication.AnswerBody)) []byte {
-		return change("answer", func(v any) { f(v.(*replication.AnswerBody)) })
+	response := func(f func(*replication.ResponseBody)) []byte {
+		return change("answer", func(v any) { f(v.(*replication.ResponseBody)) })
 	}
 	digest := func(f func(*replication.DigestBody)) []byte {
 		return change("digest", func(v any) { f(v.(*replication.DigestBody)) })
@@ -172,7 +172,7 @@ func TestBounds(t *testing.T) {
 		{"an impossible state", "status", change("status", func(v any) { v.(*replication.StatusBody).Status.State = 99 })},
 		{"no key", "key", change("key", func(v any) { v.(*replication.KeyBody).Public = nil })},
 		{"a huge key", "key", change("key", func(v any) { v.(*replication.KeyBody).Public = make([]byte, 1<<16) })},
-		{"no operation", "pre", change("pre", func(v any) { v.(*replication.ConsentBody).Pre.Operation = "" })},
+		{"no operation", "pre", change("pre", func(v any) { v.(*replication.PrecheckBody).Request.Operation = "" })},
 		{"few sums", "digest", digest(func(b *replication.DigestBody) { b.Sums = b.Sums[1:] })},
 		{"buckets out of order", "digest", digest(func(b *replication.DigestBody) { b.Buckets = []byte{2, 1} })},
 		{"many entries", "digest", digest(func(b *replication.DigestBody) {
@@ -180,12 +180,12 @@ func TestBounds(t *testing.T) {
 				b.Entries = append(b.Entries, b.Entries[0])
 			}
 		})},
-		{"an unknown code", "answer", response(func(b *replication.AnswerBody) { b.Code = 0 })},
-		{"a newer record that is not there", "answer", response(func(b *replication.AnswerBody) { b.Record = nil })},
-		{"a reseal without key", "answer", response(func(b *replication.AnswerBody) { b.Code, b.Key = replication.CodeReseal, nil })},
-		{"a digest that is not there", "answer", response(func(b *replication.AnswerBody) { b.Code, b.Digest = replication.CodeDigest, nil })},
-		{"a long reason", "answer", response(func(b *replication.AnswerBody) { b.Reason = long })},
-		{"parts that are not there", "answer", response(func(b *replication.AnswerBody) { b.Code = replication.CodeBatch })},
+		{"an unknown code", "answer", response(func(b *replication.ResponseBody) { b.Code = 0 })},
+		{"a newer record that is not there", "answer", response(func(b *replication.ResponseBody) { b.Record = nil })},
+		{"a reseal without key", "answer", response(func(b *replication.ResponseBody) { b.Code, b.Key = replication.CodeReseal, nil })},
+		{"a digest that is not there", "answer", response(func(b *replication.ResponseBody) { b.Code, b.Digest = replication.CodeDigest, nil })},
+		{"a long reason", "answer", response(func(b *replication.ResponseBody) { b.Reason = long })},
+		{"parts that are not there", "answer", response(func(b *replication.ResponseBody) { b.Code = replication.CodeBatch })},
 		{"no parts", "batch", batch(func(b *replication.BatchBody) { b.Parts = nil })},
 		{"a batch in it", "batch", batch(func(b *replication.BatchBody) { b.Parts[0].Kind = replication.KindBatch })},
 		{"no materials in a box", "batch", batch(func(b *replication.BatchBody) { b.Parts[0].Sealed.Boxes = nil })},
@@ -226,11 +226,11 @@ func fuzz(f *testing.F, name string) {
 	})
 }
 
-func FuzzDecodeEnvelope(f *testing.F)   { fuzz(f, "envelope") }
-func FuzzDecodeRecordBody(f *testing.F) { fuzz(f, "record") }
-func FuzzDecodeStatusBody(f *testing.F) { fuzz(f, "status") }
-func FuzzDecodeKeyBody(f *testing.F)    { fuzz(f, "key") }
-func FuzzDecodePreBody(f *testing.F)    { fuzz(f, "pre") }
-func FuzzDecodeDigestBody(f *testing.F) { fuzz(f, "digest") }
-func FuzzDecodeAnswerBody(f *testing.F) { fuzz(f, "answer") }
-func FuzzDecodeBatchBody(f *testing.F)  { fuzz(f, "batch") }
+func FuzzDecodeEnvelope(f *testing.F)     { fuzz(f, "envelope") }
+func FuzzDecodeRecordBody(f *testing.F)   { fuzz(f, "record") }
+func FuzzDecodeStatusBody(f *testing.F)   { fuzz(f, "status") }
+func FuzzDecodeKeyBody(f *testing.F)      { fuzz(f, "key") }
+func FuzzDecodePreBody(f *testing.F)      { fuzz(f, "pre") }
+func FuzzDecodeDigestBody(f *testing.F)   { fuzz(f, "digest") }
+func FuzzDecodeResponseBody(f *testing.F) { fuzz(f, "answer") }
+func FuzzDecodeBatchBody(f *testing.F)    { fuzz(f, "batch") }

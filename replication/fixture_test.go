@@ -392,8 +392,8 @@ func (fx *fixture) idle() bool {
 	return true
 }
 
-// sameSecrets checks that the given members all hold the same plaintext key material.
-func (fx *fixture) sameSecrets(ref keyengine.Ref, members ...string) {
+// sameMaterials checks that the given members all hold the same plaintext key material.
+func (fx *fixture) sameMaterials(ref keyengine.Ref, members ...string) {
 	fx.t.Helper()
 	first := fx.regions[members[0]]
 	for _, m := range first.family(ref).Shared.Materials {

@@ -86,7 +86,7 @@ func TestIndependentKeyDeclinesReplica(t *testing.T) {
 		fx.deleteKey(south, ref)
 		fx.replicate(east, ref, south)
 		fx.within(2*time.Minute, "the replica is complete", func() bool { return fx.converged(ref, east, south) })
-		fx.sameSecrets(ref, east, south)
+		fx.sameMaterials(ref, east, south)
 	})
 }
 
@@ -100,7 +100,7 @@ func TestRecoveryEndsBesideDeclinedReplica(t *testing.T) {
 			fx.recoverKey(region, ref)
 		}
 		fx.within(2*time.Minute, "nothing is pending", fx.idle)
-		fx.sameSecrets(ref, east, west)
+		fx.sameMaterials(ref, east, west)
 	})
 }
 

@@ -58,7 +58,7 @@ func TestLagDelaysReplicaCreation(t *testing.T) {
 		fx.checkDuration("its appearance", took, 2*time.Second)
 		took += fx.within(time.Minute, "the replica is enabled", func() bool { return fx.member(west, ref).State == family.Enabled })
 		fx.checkDuration("its creation", took, 9*time.Second)
-		fx.sameSecrets(ref, east, west)
+		fx.sameMaterials(ref, east, west)
 		fx.within(time.Second, "replication is idle", fx.idle)
 	})
 }
@@ -127,7 +127,7 @@ func TestAdvancingTimeReleasesDelayedMessages(t *testing.T) {
 		fx.lag(map[lagprofile.Class]time.Duration{lagprofile.Appearance: 3 * time.Hour})
 		time.Sleep(time.Second)
 		ref := fx.create(east)
-		begun := fx.regions[east].Now()
+		started := fx.regions[east].Now()
 		fx.replicate(east, ref, west)
 		time.Sleep(time.Minute)
 		lag := fx.regions[east].relay.Lag()[1]
@@ -140,7 +140,7 @@ func TestAdvancingTimeReleasesDelayedMessages(t *testing.T) {
 		if lag.DelayedKeys != 1 {
 			t.Errorf("DelayedKeys = %v, want 1", lag.DelayedKeys)
 		}
-		if got, want := lag.NextDueMillis, begun+3*time.Hour.Milliseconds(); got != want {
+		if got, want := lag.NextDueMillis, started+3*time.Hour.Milliseconds(); got != want {
 			t.Errorf("NextDueMillis = %v, want %v", got, want)
 		}
 		fx.regions[east].set(func(s *fakeRegion) { s.ahead = 3 * time.Hour })

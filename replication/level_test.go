@@ -66,7 +66,7 @@ func TestUndecodablePrecheckFails(t *testing.T) {
 	withFixture(t, reliable, func(fx *fixture) {
 		time.Sleep(time.Second)
 		ref, relay := fx.create(east), fx.regions[east].relay
-		pre := preOf(ref)
+		pre := precheckOf(ref)
 		pre.Init.Caller = make([]byte, family.MaxCaller+1) // over the limit
 		if _, f := relay.Consent(context.Background(), west, pre); f == nil || f.Code != kmsapi.KMSInternalException {
 			t.Errorf("got %v, want KMSInternalException", f)
@@ -85,7 +85,7 @@ func TestUnreadableMessageSuggestsUpgrade(t *testing.T) {
 		beyond := canonical.Marshal(map[int]string{1: "of the next level"})
 		for from, want := range map[string]bool{west: true, south: false} {
 			a := fx.sendSigned(from, east, replication.KindRecord, beyond)
-			if a.Code != replication.CodeRefused || strings.Contains(a.Reason, "Region us-east-1 supports only") != want {
+			if a.Code != replication.CodeRejected || strings.Contains(a.Reason, "Region us-east-1 supports only") != want {
 				t.Errorf("from %s: %d %q", from, a.Code, a.Reason)
 			}
 		}

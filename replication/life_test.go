@@ -15,8 +15,8 @@ func TestRequestKeepsItsLife(t *testing.T) {
 		ref := fx.create(east)
 		fx.do(east, keyengine.BeginLife{Life: 2})
 		time.Sleep(time.Minute)
-		for life, want := range map[uint64]relay.Code{1: relay.Refused, 2: relay.OK} {
-			m := &relay.Message{From: east, To: west, Life: life, Ref: ref, Body: relay.Question{}}
+		for life, want := range map[uint64]relay.Code{1: relay.Rejected, 2: relay.OK} {
+			m := &relay.Message{From: east, To: west, Life: life, Ref: ref, Body: relay.RecoveryQuery{}}
 			resp, err := fx.regions[east].relay.RoundTrip(fx.t.Context(), m)
 			if err != nil || resp.Code != want {
 				fx.t.Errorf("a message of life %d got %+v, %v", life, resp, err)
@@ -33,7 +33,7 @@ func TestResponseOfEarlierLifeIsWithheld(t *testing.T) {
 			s.precheckErr = kmsapi.Errorf(kmsapi.AccessDeniedException, "decided in life 1")
 			s.afterPrecheck = func() { s.life, s.precheckErr = 2, nil }
 		})
-		if _, denial := fx.regions[east].relay.Consent(fx.t.Context(), west, preOf(fx.create(east))); denial != nil {
+		if _, denial := fx.regions[east].relay.Consent(fx.t.Context(), west, precheckOf(fx.create(east))); denial != nil {
 			fx.t.Errorf("the response of life 2 was %v", denial)
 		}
 	})
@@ -45,7 +45,7 @@ func TestReplicaAfterPrecheckIsNotTakenForLost(t *testing.T) {
 		time.Sleep(time.Second)
 		fx.do(west, keyengine.BeginLife{Life: 2})
 		ref := fx.create(east)
-		if agreed, denial := fx.regions[east].relay.Consent(fx.t.Context(), west, preOf(ref)); !agreed {
+		if accepted, denial := fx.regions[east].relay.Consent(fx.t.Context(), west, precheckOf(ref)); !accepted {
 			fx.t.Fatalf("the precheck has no agreement: %v", denial)
 		}
 		fx.replicate(east, ref, west)

@@ -64,6 +64,6 @@ func TestOverNATS(t *testing.T) {
 		fx.within(10*time.Second, "the primary has moved", func() bool {
 			return fx.regions[west].family(ref).Shared.Primary == west && fx.converged(ref, east, west, south)
 		})
-		fx.sameSecrets(ref, west, east, south)
+		fx.sameMaterials(ref, west, east, south)
 	})
 }

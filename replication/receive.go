@@ -38,7 +38,7 @@ func (s *session) handle(ctx context.Context, src string, kind Kind, raw []byte)
 	life := s.config.Region.Life()
 	body, encryptedMaterial := s.verifyAndServe(ctx, src, kind, raw)
 	if s.config.Region.Life() != life { // the response could describe either life
-		body, encryptedMaterial = &AnswerBody{Code: CodeRetry}, nil
+		body, encryptedMaterial = &ResponseBody{Code: CodeRetry}, nil
 	}
 	span.SetInt("meridian.answer", int64(body.Code))
 	body.Request = requestHash(raw) // binds the signed response to this request
@@ -51,12 +51,12 @@ func (s *session) handle(ctx context.Context, src string, kind Kind, raw []byte)
 	return response
 }
 
-func rejection(reason string) *AnswerBody {
-	return &AnswerBody{Code: CodeRefused, Reason: truncate(reason)}
+func rejection(reason string) *ResponseBody {
+	return &ResponseBody{Code: CodeRejected, Reason: truncate(reason)}
 }
 
 // verifyAndServe authenticates a request, serves it and returns the response.
-func (s *session) verifyAndServe(ctx context.Context, src string, kind Kind, raw []byte) (*AnswerBody, *Sealed) {
+func (s *session) verifyAndServe(ctx context.Context, src string, kind Kind, raw []byte) (*ResponseBody, *Sealed) {
 	e, err := DecodeEnvelope(raw)
 	if err == nil {
 		err = s.verifyEnvelope(e, src, kind)
@@ -75,8 +75,8 @@ func (s *session) verifyAndServe(ctx context.Context, src string, kind Kind, raw
 // responseFor returns response a if err is nil. Otherwise it returns a rejection for a stale,
 // forged or malformed request, and CodeRetry for any other error.
 func (s *session) responseFor(
-	src string, kind Kind, raw []byte, a *AnswerBody, sealed *Sealed, err error,
-) (*AnswerBody, *Sealed) {
+	src string, kind Kind, raw []byte, a *ResponseBody, sealed *Sealed, err error,
+) (*ResponseBody, *Sealed) {
 	switch {
 	case err == nil:
 		return a, sealed
@@ -88,7 +88,7 @@ func (s *session) responseFor(
 		return rejection(err.Error()), nil
 	default:
 		s.log.Info("replication request failed; the peer will retry", "from", src, "kind", kind, "err", err)
-		return &AnswerBody{Code: CodeRetry}, nil
+		return &ResponseBody{Code: CodeRetry}, nil
 	}
 }
 
@@ -130,19 +130,18 @@ func decodeRequest[T any, P body[T]](b []byte) (*T, error) {
 // serve serves an authenticated request. Anti-entropy requests, and requests to approve a new
 // replica or primary, are handled directly; all others go through the replication state machine.
 //
-// A Region's life is a counter that increases when it loses part of its log, as in a restore. A request
-// from an earlier life of its sender is rejected, because the sender may no longer have the state behind it.
-func (s *session) serve(ctx context.Context, e *Envelope) (*AnswerBody, *Sealed, error) {
+// A request from an earlier life of its sender is rejected, because the sender may no longer have the state behind it.
+func (s *session) serve(ctx context.Context, e *Envelope) (*ResponseBody, *Sealed, error) {
 	var latestLife uint64 // the sender's, as far as this Region's log knows
 	s.config.Region.View(func(v *keyengine.View) { latestLife = v.Peer(e.Src) })
 	// Heartbeats are exempt, because the response is how a restored peer learns that it is out of date.
-	isHeartbeat := e.Kind == KindKey
+	isHeartbeat := e.Kind == KindProbe
 	if e.SrcLife < latestLife && !isHeartbeat {
 		return nil, nil, fmt.Errorf("%w: sent in life %d, but the sender reached life %d (a later recovery epoch)",
 			errStaleLife, e.SrcLife, latestLife)
 	}
 	switch e.Kind {
-	case KindDigest, KindPre: // anti-entropy, and approval of a new replica or primary
+	case KindDigest, KindPrecheck:
 		a, err := s.serveDirectly(ctx, e)
 		return a, nil, err
 	case KindBatch:
@@ -161,22 +160,22 @@ func (s *session) serve(ctx context.Context, e *Envelope) (*AnswerBody, *Sealed,
 
 // decodeMessage converts an authenticated request to a message for the state machine. If m is nil,
 // the request failed with err or must be answered with a.
-func (s *session) decodeMessage(ctx context.Context, e *Envelope) (m *relay.Message, a *AnswerBody, err error) {
+func (s *session) decodeMessage(ctx context.Context, e *Envelope) (m *relay.Message, a *ResponseBody, err error) {
 	m = &relay.Message{From: e.Src, To: e.Dst, Life: e.SrcLife}
 	switch e.Kind {
-	case KindKey:
+	case KindProbe:
 		err = s.decodeProbe(e, m)
 	case KindRecord:
 		err = s.decodeRecord(ctx, e, m)
 	case KindStatus:
 		err = s.decodeStatus(ctx, e, m)
-	case KindAsk:
+	case KindQuery:
 		err = s.decodeRecoveryQuery(e, m)
 	default:
 		err = fmt.Errorf("%w: unknown kind", errMalformed)
 	}
 	if errors.Is(err, errCannotOpen) {
-		a = &AnswerBody{Code: CodeReseal}
+		a = &ResponseBody{Code: CodeReseal}
 		a.Key, err = s.announcement(e.Src, relay.Probe{})
 		return nil, a, err
 	}
@@ -189,7 +188,7 @@ func (s *session) decodeMessage(ctx context.Context, e *Envelope) (m *relay.Mess
 // await waits for the state machine's response to message m and converts it to wire format.
 func (s *session) await(
 	ctx context.Context, m *relay.Message, response <-chan *relay.Answer,
-) (*AnswerBody, *Sealed, error) {
+) (*ResponseBody, *Sealed, error) {
 	select {
 	case a := <-response:
 		return s.encodeResponse(m, a)
@@ -200,7 +199,7 @@ func (s *session) await(
 	}
 }
 
-func (s *session) serveDirectly(ctx context.Context, e *Envelope) (*AnswerBody, error) {
+func (s *session) serveDirectly(ctx context.Context, e *Envelope) (*ResponseBody, error) {
 	// The state machine does not see these requests, but must still learn the sender's life.
 	seen := relay.PeerSeen{From: e.Src, Life: e.SrcLife}
 	if e.Kind == KindDigest {
@@ -216,7 +215,7 @@ func (s *session) serveDirectly(ctx context.Context, e *Envelope) (*AnswerBody, 
 	}
 
 	s.inbox.put(seen)
-	b, err := decodeRequest[ConsentBody](e.Body)
+	b, err := decodeRequest[PrecheckBody](e.Body)
 	if err != nil {
 		return nil, err
 	}
@@ -273,7 +272,7 @@ func (s *session) decodeRecoveryQuery(e *Envelope, m *relay.Message) error {
 		return err
 	}
 	m.Ref = keyengine.Ref{Account: b.Account, KeyID: b.KeyID}
-	m.Body = relay.Question{Applied: b.Applied, Held: b.Held}
+	m.Body = relay.RecoveryQuery{Applied: b.Applied, Held: b.Held}
 	return nil
 }
 
@@ -281,28 +280,28 @@ func (s *session) decodeRecoveryQuery(e *Envelope, m *relay.Message) error {
 // Any key material in it is returned separately, in sealed, encrypted to the peer.
 func (s *session) encodeResponse(
 	request *relay.Message, resp *relay.Answer,
-) (out *AnswerBody, sealed *Sealed, err error) {
+) (out *ResponseBody, sealed *Sealed, err error) {
 	switch resp.Code {
-	case relay.Later: // the peer should send the request again
-		return &AnswerBody{Code: CodeRetry}, nil, nil
-	case relay.Refused:
+	case relay.Retry: // the peer should send the request again
+		return &ResponseBody{Code: CodeRetry}, nil, nil
+	case relay.Rejected:
 		return nil, nil, fmt.Errorf("%w: %s", errMalformed, resp.Reason)
 	}
 	if _, ok := request.Body.(relay.Probe); ok { // a heartbeat's response announces this Region's HPKE public key
 		key, err := s.announcement(request.From, resp.Probe)
-		return &AnswerBody{Code: CodeKey, Key: key}, nil, err
+		return &ResponseBody{Code: CodeProbe, Key: key}, nil, err
 	}
 	// After a restore, a key can list material whose bytes were crypto-shredded. Report it as lacking too,
 	// so that a peer that is recovering lost data does not wait for this Region to send it.
 	shredded := s.unstored(request.Ref, resp.Held)
-	out = &AnswerBody{
-		Code:    CodeOK,
-		Version: resp.Version,                    // of the local key record, the key's replicated state
-		Inc:     resp.Inc,                        // incarnation: tells the local replica from a deleted one
-		SV:      resp.SV,                         // version of the local replica's status report
-		Lacks:   append(shredded, resp.Lacks...), // key material that this Region is missing
-		Held:    resp.Held,                       // for a recovering peer: key material that it is missing
-		Lives:   resp.Lives,                      // for a recovering peer: the Regions' recovery epochs
+	out = &ResponseBody{
+		Code:          CodeOK,
+		Version:       resp.Version,
+		Incarnation:   resp.Incarnation,
+		StatusVersion: resp.StatusVersion,
+		Missing:       append(shredded, resp.Missing...),
+		Held:          resp.Held,  // for a recovering peer: key material that it is missing
+		Lives:         resp.Lives, // for a recovering peer: the Regions' lives
 	}
 	if r := resp.Record; r != nil { // the peer needs this Region's key record
 		out.Code, out.Record = CodeNewer, s.recordBody(r)

@@ -32,7 +32,7 @@ func TestRestoredPrimaryRecoversLostState(t *testing.T) {
 		secret := fx.regions[west].plain(t, ref, forgotten)
 		before := fx.regions[west].family(ref).Shared.Version
 
-		fx.network.Cut(east, south, true)
+		fx.network.Partition(east, south, true)
 		fx.restore(east, backup, 2)
 		fx.within(10*time.Second, "the record is adopted and only south has not responded", func() bool {
 			l := fx.regions[east].family(ref)
@@ -45,7 +45,7 @@ func TestRestoredPrimaryRecoversLostState(t *testing.T) {
 		if _, err := fx.regions[east].decide(keyengine.ScheduleKeyDeletion{Request: deletion}, nil); err == nil {
 			t.Error("a suspended key was scheduled for deletion")
 		}
-		fx.network.Cut(east, south, false)
+		fx.network.Partition(east, south, false)
 		fx.within(time.Minute, "the key resumes", func() bool {
 			l := fx.regions[east].family(ref)
 			return !l.Suspended && fx.converged(ref, east, west, south) && before.Less(l.Shared.Version)
@@ -98,7 +98,7 @@ func TestRestoredRegionRecoversUnknownKey(t *testing.T) {
 }
 
 // TestRegionDetectsUnannouncedRestore rolls a Region back without starting recovery. It must detect
-// the rollback when peers report a later life (recovery epoch) for it.
+// the rollback when peers report a later life for it.
 func TestRegionDetectsUnannouncedRestore(t *testing.T) {
 	withFixture(t, membus.Options{}, func(fx *fixture) {
 		ref := fx.create(east)
@@ -160,11 +160,11 @@ func TestTwoRegionsRestored(t *testing.T) {
 		forgotten := fx.rotate(east, ref)
 		fx.within(10*time.Second, "the rotation is done", func() bool { return fx.converged(ref, east, west, south) })
 
-		cut := func(cut bool) { // keeps south from learning of west's restore
-			fx.network.Cut(west, south, cut)
-			fx.network.Cut(south, west, cut)
+		partition := func(partition bool) { // keeps south from learning of west's restore
+			fx.network.Partition(west, south, partition)
+			fx.network.Partition(south, west, partition)
 		}
-		cut(true)
+		partition(true)
 		fx.restore(east, eastern, 2)
 		fx.restore(west, western, 2)
 		fx.within(20*time.Second, "east has adopted south's record", func() bool {
@@ -179,7 +179,7 @@ func TestTwoRegionsRestored(t *testing.T) {
 		if l := fx.regions[east].family(ref); !l.Suspended || !slices.Contains(l.Awaits, south) {
 			t.Errorf("resumed although %s may still accept messages from %s's earlier life", south, west)
 		}
-		cut(false)
+		partition(false)
 		fx.within(2*time.Minute, "both Regions resume", func() bool {
 			for _, region := range []string{east, west} {
 				if fx.regions[region].family(ref).Suspended {
@@ -188,7 +188,7 @@ func TestTwoRegionsRestored(t *testing.T) {
 			}
 			return fx.converged(ref, east, west, south)
 		})
-		fx.sameSecrets(ref, east, west, south)
+		fx.sameMaterials(ref, east, west, south)
 	})
 }
 

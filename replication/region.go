@@ -26,11 +26,10 @@ type Region interface {
 	Precheck(ctx context.Context, p ConsentRequest) *kmsapi.Error
 	// Now returns the time on the Region's adjustable clock, in Unix milliseconds.
 	Now() int64
-	// Life returns the Region's recovery epoch, which starts at 1 and increases each time the
-	// Region loses part of its log.
+	// Life returns the Region's life, which starts at 1 and increases each time the Region loses part of its log.
 	Life() uint64
 	// Outlived starts recovery from log loss, because a peer has seen this Region in a later life
-	// (recovery epoch) than its current one. remembered is that life; the new life will be greater.
+	// than its current one. remembered is that life; the new life will be greater.
 	Outlived(ctx context.Context, remembered uint64) error
 }
 
@@ -40,26 +39,22 @@ type Peer struct {
 	SigningKey []byte // Ed25519 public key
 }
 
-// ConsentOperation is the API operation that a [ConsentRequest] asks another Region to approve.
-type ConsentOperation string
+// PrecheckOperation is the API operation that a [ConsentRequest] asks another Region to approve.
+type PrecheckOperation string
 
 // Operations that the destination Region must approve.
 const (
-	PreReplicate     ConsentOperation = "ReplicateKey"
-	PreUpdatePrimary ConsentOperation = "UpdatePrimaryRegion"
+	PreReplicate     PrecheckOperation = "ReplicateKey"
+	PreUpdatePrimary PrecheckOperation = "UpdatePrimaryRegion"
 )
 
-// ConsentRequest is a precheck. It asks a Region whether it would create a replica, or accept the primary role, for a
-// given client. The primary sends it before committing the operation, so that a denial reaches the
-// client as an API error.
-//
-// In this package's exported names, "Consent" means the precheck. Everywhere else, consent is the promise that
-// the target of a handoff writes to its log (rule R4 of package family).
+// ConsentRequest asks a Region whether it would create a replica, or accept the primary role, for a given client.
+// The primary sends it before committing the operation, so that a denial reaches the client as an API error.
 type ConsentRequest struct {
-	Operation ConsentOperation `cbor:"1,keyasint"`
-	Partition string           `cbor:"2,keyasint"`
-	Account   string           `cbor:"3,keyasint"`
-	KeyID     string           `cbor:"4,keyasint"`
+	Operation PrecheckOperation `cbor:"1,keyasint"`
+	Partition string            `cbor:"2,keyasint"`
+	Account   string            `cbor:"3,keyasint"`
+	KeyID     string            `cbor:"4,keyasint"`
 	// From is the primary's Region. The sending Relay sets it, and the receiver checks it.
 	From string `cbor:"5,keyasint"`
 	// Init holds the client's identity and, for ReplicateKey, the replica's parameters.

@@ -21,7 +21,7 @@ func TestReplicaIsCreatedInEveryRegion(t *testing.T) {
 		ref := fx.create(east)
 		fx.replicate(east, ref, west, south)
 		fx.within(time.Second, "replicas are enabled", func() bool { return fx.converged(ref, east, west, south) })
-		fx.sameSecrets(ref, east, west, south)
+		fx.sameMaterials(ref, east, west, south)
 		fx.within(time.Second, "nothing is left to send", fx.idle)
 	})
 }
@@ -56,7 +56,7 @@ func TestLossyNetwork(t *testing.T) {
 			fx.within(5*time.Minute, "the primary has moved", func() bool {
 				return fx.regions[south].family(ref).Shared.Primary == south && fx.converged(ref, east, west, south)
 			})
-			fx.sameSecrets(ref, south, east, west)
+			fx.sameMaterials(ref, south, east, west)
 		})
 	}
 }
@@ -92,14 +92,14 @@ func TestConvergesAfterTotalLoss(t *testing.T) {
 		fx.within(10*time.Second, "converged after the network is back", func() bool {
 			return fx.converged(ref, east, west, south) && fx.converged(old, east, west)
 		})
-		fx.sameSecrets(old, east, west)
+		fx.sameMaterials(old, east, west)
 	})
 }
 
 func TestOneWayPartition(t *testing.T) {
 	withFixture(t, reliable, func(fx *fixture) {
 		time.Sleep(time.Second)
-		fx.network.Cut(east, west, true)
+		fx.network.Partition(east, west, true)
 		ref := fx.create(east)
 		fx.replicate(east, ref, west)
 		time.Sleep(2 * time.Minute)
@@ -109,7 +109,7 @@ func TestOneWayPartition(t *testing.T) {
 		if up := fx.regions[east].relay.Lag()[1].LinkUp; up {
 			t.Error("the partitioned link is reported as up")
 		}
-		fx.network.Cut(east, west, false)
+		fx.network.Partition(east, west, false)
 		fx.within(10*time.Second, "converged", func() bool { return fx.converged(ref, east, west) })
 	})
 }
@@ -121,10 +121,10 @@ func TestLagCountsChangeImmediately(t *testing.T) {
 		ref := fx.create(east)
 		fx.replicate(east, ref, west)
 		for n := range 20 {
-			fx.network.Cut(west, east, false)
+			fx.network.Partition(west, east, false)
 			synctest.Wait()
 			fx.within(time.Minute, "idle", fx.idle)
-			fx.network.Cut(west, east, true)
+			fx.network.Partition(west, east, true)
 			if n%2 == 0 {
 				fx.do(west, keyengine.DisableKey{Request: &kmsapi.DisableKeyRequest{KeyId: &ref.KeyID}})
 			} else {
@@ -145,12 +145,12 @@ func TestHandoffAcrossPartition(t *testing.T) {
 		fx.handOff(east, ref, west)
 		fx.within(time.Second, "east has relinquished the primary role", func() bool { return fx.regions[east].family(ref).Shared.Primary == west })
 		for _, pair := range [][2]string{{east, west}, {west, east}} {
-			fx.network.Cut(pair[0], pair[1], true)
+			fx.network.Partition(pair[0], pair[1], true)
 		}
 		fx.network.Wipe()
 		time.Sleep(time.Minute)
 		for _, pair := range [][2]string{{east, west}, {west, east}} {
-			fx.network.Cut(pair[0], pair[1], false)
+			fx.network.Partition(pair[0], pair[1], false)
 		}
 		fx.within(10*time.Second, "west is primary everywhere", func() bool {
 			return fx.regions[west].family(ref).Shared.Primary == west && fx.converged(ref, east, west, south)
@@ -167,15 +167,15 @@ func TestThirdRegionForwardsHandoffOffer(t *testing.T) {
 		fx.within(time.Second, "converged", func() bool { return fx.converged(ref, east, west, south) && fx.idle() })
 		fx.handOff(east, ref, west)
 		fx.within(time.Second, "east has relinquished the primary role", func() bool { return fx.regions[east].family(ref).Shared.Primary == west })
-		fx.network.Cut(east, west, true)
-		fx.network.Cut(west, east, true)
+		fx.network.Partition(east, west, true)
+		fx.network.Partition(west, east, true)
 		fx.network.Wipe()
 		fx.within(3*time.Minute, "west is primary, and south knows", func() bool {
 			l := fx.regions[west].family(ref)
 			return l.Shared.Primary == west && l.Shared.Version == fx.regions[south].family(ref).Shared.Version
 		})
-		fx.network.Cut(east, west, false)
-		fx.network.Cut(west, east, false)
+		fx.network.Partition(east, west, false)
+		fx.network.Partition(west, east, false)
 		fx.within(10*time.Second, "all Regions agree", func() bool { return fx.converged(ref, east, west, south) })
 	})
 }
@@ -199,7 +199,7 @@ func TestLeaderChangeDuringReplicaCreation(t *testing.T) {
 			fx.lead(fx.regions[east])
 			fx.lead(fx.regions[west])
 			fx.within(10*time.Second, "converged", func() bool { return fx.converged(ref, east, west, south) })
-			fx.sameSecrets(ref, east, west, south)
+			fx.sameMaterials(ref, east, west, south)
 		})
 	}
 }
@@ -292,17 +292,17 @@ func TestRotationWaitsForEveryMember(t *testing.T) {
 		ref := fx.create(east)
 		fx.replicate(east, ref, west, south)
 		fx.within(time.Second, "converged", func() bool { return fx.converged(ref, east, west, south) && fx.idle() })
-		fx.network.Cut(east, south, true)
+		fx.network.Partition(east, south, true)
 		id := fx.rotate(east, ref)
 		time.Sleep(time.Minute)
 		if l := fx.regions[east].family(ref); l.Shared.Current == id || l.Shared.Pending != id {
 			t.Error("a material is current that south does not hold")
 		}
-		fx.network.Cut(east, south, false)
+		fx.network.Partition(east, south, false)
 		fx.within(10*time.Second, "rotated everywhere", func() bool {
 			return fx.regions[south].family(ref).Shared.Current == id && fx.converged(ref, east, west, south)
 		})
-		fx.sameSecrets(ref, east, west, south)
+		fx.sameMaterials(ref, east, west, south)
 	})
 }
 
@@ -322,7 +322,7 @@ func TestMoreMaterialsThanFitInOneEnvelope(t *testing.T) {
 		}
 		fx.replicate(east, ref, west)
 		fx.within(5*time.Second, "converged", func() bool { return fx.converged(ref, east, west) })
-		fx.sameSecrets(ref, east, west)
+		fx.sameMaterials(ref, east, west)
 	})
 }
 
@@ -352,7 +352,7 @@ func TestPrecheck(t *testing.T) {
 	withFixture(t, reliable, func(fx *fixture) {
 		time.Sleep(time.Second)
 		ref := fx.create(east)
-		pre := preOf(ref)
+		pre := precheckOf(ref)
 		relay := fx.regions[east].relay
 		if _, f := relay.Consent(context.Background(), west, pre); f != nil {
 			t.Errorf("refused: %v", f)
@@ -362,7 +362,7 @@ func TestPrecheck(t *testing.T) {
 		if _, f := relay.Consent(context.Background(), west, pre); f == nil || *f != *no {
 			t.Errorf("a denied precheck returned %v", f)
 		}
-		fx.network.Cut(east, west, true)
+		fx.network.Partition(east, west, true)
 		begin := time.Now()
 		if _, f := relay.Consent(context.Background(), west, pre); f != nil || time.Since(begin) > time.Second {
 			t.Errorf("unreachable Region: got %v after %v", f, time.Since(begin))
@@ -378,28 +378,28 @@ func TestPrecheck(t *testing.T) {
 func TestPrecheckWaitsForElection(t *testing.T) {
 	withFixture(t, reliable, func(fx *fixture) {
 		time.Sleep(time.Second)
-		pre := preOf(fx.create(east))
+		pre := precheckOf(fx.create(east))
 		relay := fx.regions[east].relay
 		decide := func(err *kmsapi.Error) { fx.regions[west].set(func(s *fakeRegion) { s.precheckErr = err }) }
-		if agreed, fault := relay.Consent(context.Background(), west, pre); !agreed || fault != nil {
-			t.Errorf("a healthy Region: %t, %v", agreed, fault)
+		if accepted, apiErr := relay.Consent(context.Background(), west, pre); !accepted || apiErr != nil {
+			t.Errorf("a healthy Region: %t, %v", accepted, apiErr)
 		}
 
 		decide(&kmsapi.Error{Code: kmsapi.DependencyTimeoutException})
-		if agreed, fault := relay.Consent(context.Background(), west, pre); agreed || fault != nil {
-			t.Errorf("a Region that cannot decide: %t, %v", agreed, fault)
+		if accepted, apiErr := relay.Consent(context.Background(), west, pre); accepted || apiErr != nil {
+			t.Errorf("a Region that cannot decide: %t, %v", accepted, apiErr)
 		}
 
 		denial := &kmsapi.Error{Code: kmsapi.AccessDeniedException}
 		time.AfterFunc(500*time.Millisecond, func() { decide(denial) })
-		if agreed, fault := relay.Consent(context.Background(), west, pre); agreed || fault == nil || *fault != *denial {
-			t.Errorf("a Region that decides after half a second: %t, %v", agreed, fault)
+		if accepted, apiErr := relay.Consent(context.Background(), west, pre); accepted || apiErr == nil || *apiErr != *denial {
+			t.Errorf("a Region that decides after half a second: %t, %v", accepted, apiErr)
 		}
 
 		relay.Stop()
 		time.AfterFunc(500*time.Millisecond, func() { _ = relay.Start(100) })
-		if agreed, fault := relay.Consent(context.Background(), west, pre); agreed || fault == nil || *fault != *denial {
-			t.Errorf("a relay that starts after half a second: %t, %v", agreed, fault)
+		if accepted, apiErr := relay.Consent(context.Background(), west, pre); accepted || apiErr == nil || *apiErr != *denial {
+			t.Errorf("a relay that starts after half a second: %t, %v", accepted, apiErr)
 		}
 	})
 }
@@ -411,7 +411,7 @@ func TestPanicInHandlerDropsOnlyThatMessage(t *testing.T) {
 		time.Sleep(time.Second)
 		fx.regions[west].set(func(s *fakeRegion) { s.precheckPanics = true })
 		ref := fx.create(east)
-		if _, f := fx.regions[east].relay.Consent(context.Background(), west, preOf(ref)); f != nil {
+		if _, f := fx.regions[east].relay.Consent(context.Background(), west, precheckOf(ref)); f != nil {
 			t.Errorf("a panic was reported as a denial: %v", f)
 		}
 		fx.replicate(east, ref, west)

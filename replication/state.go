@@ -24,7 +24,7 @@ func (s *state) Family(ref keyengine.Ref) *family.MemberState {
 	return new(family.MemberState)
 }
 
-// Life returns the recovery epoch recorded for a Region. It implements relay.State.
+// Life returns the life recorded for a Region. It implements relay.State.
 func (s *state) Life(of string) uint64 {
 	if of == s.config.Place.Region {
 		return s.life
@@ -46,10 +46,10 @@ func (s *state) Now() int64 { return s.now }
 
 // Dues returns when the simulated replication delays allow a key's updates to be sent. It
 // implements relay.State.
-func (s *state) Dues(ref keyengine.Ref, to string, c Confirmed) Dues {
+func (s *state) Dues(ref keyengine.Ref, to string, c AckedStatus) DueTimes {
 	profile := s.config.Settings.Current().Lag
 	if profile.Instant() || s.config.Settings.isExempt(ref) {
-		return Dues{}
+		return DueTimes{}
 	}
 	return s.schedule.Dues(&profile, s.config.Place.Region, ref, s.Family(ref), to, c, s.now)
 }

@@ -11,7 +11,7 @@ import (
 // Stats holds a Relay's cumulative counters.
 type Stats struct {
 	Sent      uint64 // requests sent, including probes and digests
-	Answered  uint64 // valid responses received
+	Answered  uint64
 	Received  uint64 // authenticated requests served
 	Refused   uint64 // local requests that a peer rejected
 	Poison    uint64 // forged or malformed messages received
@@ -22,15 +22,15 @@ type Stats struct {
 }
 
 type counters struct {
-	sent, answered, received, refused, poison, resealed, opened, digests, differing atomic.Uint64
+	sent, responses, received, rejected, poison, resealed, rewrapped, digests, differing atomic.Uint64
 }
 
 // Stats returns the Relay's current counters.
 func (r *Relay) Stats() Stats {
 	c := &r.counters
 	return Stats{
-		Sent: c.sent.Load(), Answered: c.answered.Load(), Received: c.received.Load(), Refused: c.refused.Load(),
-		Poison: c.poison.Load(), Resealed: c.resealed.Load(), Opened: c.opened.Load(),
+		Sent: c.sent.Load(), Answered: c.responses.Load(), Received: c.received.Load(), Refused: c.rejected.Load(),
+		Poison: c.poison.Load(), Resealed: c.resealed.Load(), Opened: c.rewrapped.Load(),
 		Digests: c.digests.Load(), Differing: c.differing.Load(),
 	}
 }

@@ -38,8 +38,8 @@ func (s *session) stored(ref keyengine.Ref, ids []family.MaterialID) []family.Ma
 
 // addMaterials completes a response to a recovery query with the key material that it carried, and
 // with the material that the peer stores and has yet to send.
-func (s *session) addMaterials(c keyengine.Hear, received *messageSecrets) (keyengine.Hear, []eventlog.Secret) {
-	offered := without(c.Held, c.Lacks)
+func (s *session) addMaterials(c keyengine.Hear, received *messageMaterials) (keyengine.Hear, []eventlog.Secret) {
+	offered := without(c.Held, c.Missing)
 	c.Carried = received.materials
 	c.Undelivered = without(s.unstored(c.Ref, offered), received.ids())
 	return c, received.secrets

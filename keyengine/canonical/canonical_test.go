@@ -170,8 +170,8 @@ func TestDecodingLimits(t *testing.T) {
 	}
 }
 
-// drawValue generates a random value whose Next chain has at most depth links.
-func drawValue(t *rapid.T, depth int) value {
+// generateValue generates a random value whose Next chain has at most depth links.
+func generateValue(t *rapid.T, depth int) value {
 	v := value{
 		ID:    id(rapid.SliceOfN(rapid.Byte(), 4, 4).Draw(t, "id")),
 		Count: rapid.Uint32().Draw(t, "count"),
@@ -186,7 +186,7 @@ func drawValue(t *rapid.T, depth int) value {
 		v.Pairs = append(v.Pairs, pair{Key: rapid.String().Draw(t, "k"), Value: rapid.Uint32().Draw(t, "v")})
 	}
 	if depth > 0 && rapid.Bool().Draw(t, "more") {
-		next := drawValue(t, depth-1)
+		next := generateValue(t, depth-1)
 		v.Next = &next
 	}
 	return v
@@ -196,7 +196,7 @@ func drawValue(t *rapid.T, depth int) value {
 // are equal.
 func TestEqualValuesHaveEqualBytes(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		a, b := drawValue(t, 3), drawValue(t, 3)
+		a, b := generateValue(t, 3), generateValue(t, 3)
 		x := canonical.Marshal(a)
 		for range 3 { // repeat, because map iteration order is random
 			if !bytes.Equal(canonical.Marshal(a), x) {

@@ -91,19 +91,20 @@ func TestParseRejectsMalformedBlobs(t *testing.T) {
 			t.Errorf("the first %d of %d bytes: %v", n, len(good), err)
 		}
 	}
+	const magicAt, versionAt, algorithmAt, accountAt, idLengthAt, idAt = 0, 2, 3, 4, 10, 11
 	change := func(at int, to byte) []byte {
 		b := bytes.Clone(good)
 		b[at] = to
 		return b
 	}
 	for name, b := range map[string][]byte{
-		"other magic":       change(0, 'm'),
-		"other version":     change(2, 2),
-		"other algorithm":   change(3, 3),
-		"account too large": change(4, 0xff),
-		"key id too long":   change(10, 255),
-		"key id too short":  change(10, 35),
-		"no key id":         change(11, 'x'),
+		"other magic":       change(magicAt, 'm'),
+		"other version":     change(versionAt, 2),
+		"other algorithm":   change(algorithmAt, 3),
+		"account too large": change(accountAt, 0xff),
+		"key id too long":   change(idLengthAt, 255),
+		"key id too short":  change(idLengthAt, 35),
+		"no key id":         change(idAt, 'x'),
 		"too long":          append(bytes.Clone(good), make([]byte, ciphertext.MaxBytes)...),
 	} {
 		if blob, err := ciphertext.Parse(b); !errors.Is(err, ciphertext.ErrMalformed) || blob != nil {

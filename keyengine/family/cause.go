@@ -8,30 +8,30 @@ type Cause uint8
 // Rejection causes. "The key" is the local Region's key; "the target" is the other Region that the
 // command names.
 const (
-	NotFound           Cause = iota + 1 // the key does not exist in this Region, or is deleted
-	AlreadyExists                       // Create of an existing key, or Replicate to a Region that has a member
-	NotMultiRegion                      // the key is a single-Region key
-	NotPrimary                          // the key is a replica
-	StateDisabled                       // the key state is Disabled
-	StatePending                        // PendingDeletion or PendingReplicaDeletion; see Rejection.State
-	StatePendingImport                  // the key needs imported key material
-	StateCreating                       // the replica is Creating, or never received all its key material
-	StateUpdating                       // a handoff of the primary role is in progress
-	NotPendingDeletion                  // CancelDeletion of a key that is not pending deletion
-	NoReplica                           // the target Region has no replica
-	TargetIsSelf                        // the target is the local Region
-	TargetNotEnabled                    // the target's replica is not Enabled; see Rejection.State
-	RotationInProgress                  // another rotation is in progress, and they are not both on demand
-	StateOrphan                         // the key was removed from its family and only holds material for salvage
-	StateHalted                         // an invariant violation halted the key; see MemberState.Halted
-	AlreadyPrimary                      // ForcePromote of a key that is already the primary
-	NotImportable                       // the key's origin is not EXTERNAL
-	MaterialKnown                       // material imported as new is already associated with the key
-	MaterialUnknown                     // the key record does not list the material
-	MaterialPending                     // new material was imported while another is pending rotation
-	NothingToRotate                     // Rotate of an EXTERNAL key that has no pending material
-	NotEverywhere                       // Rotate of an EXTERNAL key before every member imported the material
-	StateSuspended                      // the Region lost part of its log and is still recovering (rule R13)
+	NotFound       Cause = iota + 1 // the key does not exist in this Region, or is deleted
+	AlreadyExists                   // Create of an existing key, or Replicate to a Region that has a member
+	NotMultiRegion                  // the key is a single-Region key
+	NotPrimary                      // the key is a replica
+	StateDisabled
+	StatePending       // PendingDeletion or PendingReplicaDeletion; see Rejection.State
+	StatePendingImport // the key needs imported key material
+	StateCreating      // the replica is Creating, or never received all its key material
+	StateUpdating      // a handoff of the primary role is in progress
+	NotPendingDeletion // CancelDeletion of a key that is not pending deletion
+	NoReplica          // the target Region has no replica
+	TargetIsSelf       // the target is the local Region
+	TargetNotEnabled   // the target's replica is not Enabled; see Rejection.State
+	RotationInProgress // another rotation is in progress, and they are not both on demand
+	StateOrphan        // the key was removed from its family and only holds material for salvage
+	StateHalted        // an invariant violation halted the key; see MemberState.Halted
+	AlreadyPrimary     // ForcePromote of a key that is already the primary
+	NotImportable      // the key's origin is not EXTERNAL
+	MaterialKnown      // material imported as new is already associated with the key
+	MaterialUnknown    // the key record does not list the material
+	MaterialPending    // new material was imported while another is pending rotation
+	NothingToRotate    // Rotate of an EXTERNAL key that has no pending material
+	NotImportedByAll   // Rotate of an EXTERNAL key before every member imported the material
+	StateSuspended     // the Region lost part of its log and is still recovering (rule R13)
 )
 
 // Rejection is the error that [Decide] returns when a client or operator command is not allowed.
@@ -64,7 +64,7 @@ var causeTexts = [...]string{
 	MaterialUnknown:    "the key material is not associated with the key",
 	MaterialPending:    "other key material is already pending rotation",
 	NothingToRotate:    "no key material is pending rotation",
-	NotEverywhere:      "the pending key material has not been imported in every Region",
+	NotImportedByAll:   "the pending key material has not been imported in every Region",
 	StateSuspended:     "the Region was restored and is still waiting for other Regions to respond",
 }
 

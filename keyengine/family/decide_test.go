@@ -80,9 +80,9 @@ func TestStates(t *testing.T) {
 		for i, state := range states {
 			_, err := Decide(Env{Region: "A", HandoffTimeout: 1}, state.l, row.command)
 			got := done
-			var refusal *Rejection
-			if errors.As(err, &refusal) {
-				got = refusal.Cause
+			var rejection *Rejection
+			if errors.As(err, &rejection) {
+				got = rejection.Cause
 			}
 			if got != row.want[i] {
 				t.Errorf("%T in state %s: got %v, want %v", row.command, state.name, got, row.want[i])
@@ -94,9 +94,9 @@ func TestStates(t *testing.T) {
 // TestDecideDoesNotModifyState runs commands that change each slice of a member's state and checks
 // that the original is untouched.
 func TestDecideDoesNotModifyState(t *testing.T) {
-	heard := ReceiveStatus{Status: Status{From: "B", Inc: Version{Epoch: 1, Seq: 1}, SV: 2, State: Deleted, Applied: Version{Epoch: 1, Seq: 2}, Held: []MaterialID{material("m3")}}, Carried: []MaterialID{material("m3")}}
+	received := ReceiveStatus{Status: Status{From: "B", Inc: Version{Epoch: 1, Seq: 1}, SV: 2, State: Deleted, Applied: Version{Epoch: 1, Seq: 2}, Held: []MaterialID{material("m3")}}, Carried: []MaterialID{material("m3")}}
 	for _, c := range []Command{
-		Replicate{To: "C"}, Replicate{To: "0"}, Rotate{Material: material("m2")}, FenceLost{Region: "B"}, heard,
+		Replicate{To: "C"}, Replicate{To: "0"}, Rotate{Material: material("m2")}, FenceLost{Region: "B"}, received,
 	} {
 		l, same := primaryIn(Enabled), primaryIn(Enabled)
 		l.Shared.Materials = append(make([]Material, 0, 8), l.Shared.Materials...) // spare capacity exposes in-place appends

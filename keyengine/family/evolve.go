@@ -17,9 +17,9 @@ func Evolve(region string, l *MemberState, e Event) {
 		return
 	}
 	switch e := e.(type) {
-	case StatusReceived: // the primary stores a replica's report of its state
+	case StatusReceived:
 		l.View = withStatus(l.View, e.Status)
-	case RecordAccepted: // a newer key record arrived from another Region
+	case RecordAccepted:
 		replaceRecord(region, l, e.Record, e.Signature, e.Certificates)
 	case ReplicaCreated:
 		replaceRecord(region, l, e.Record, e.Signature, e.Certificates)
@@ -50,7 +50,7 @@ func Evolve(region string, l *MemberState, e Event) {
 		l.Updating, l.Ready = false, 0
 	case HandoffRefused:
 		l.Refused, l.Reason = e.Attempt, e.Reason
-	case StatusAdvanced: // this replica's report to the primary has a new status version (SV)
+	case StatusAdvanced:
 		l.SV = e.SV
 	case MaterialPlaced: // imported by a client
 		l.Held = union(l.Held, []MaterialID{e.Import.ID})
@@ -85,13 +85,13 @@ func evolvePrimary(region string, local *MemberState, e Event) {
 		local.State = e.State
 		local.Complete = true // unlike a new replica, it waits for no key material
 		local.Inc = e.Record.Version
-		local.Held = ids(e.Record.Materials) // the key material stored in this Region
+		local.Held = ids(e.Record.Materials)
 	case HandoffBegun:
 		local.Updating, local.HandoffAt = true, e.At
 	case HandoffAborted:
 		local.Updating, local.HandoffAt = false, 0
 	case PrimaryRelinquished: // the role is offered; the key stays Updating until the target has taken it
-		local.View = nil // the replicas' status reports, which only a primary keeps
+		local.View = nil
 		local.HandoffAt = 0
 		local.Certificates = withCertificates(local.Certificates, []Certificate{e.Certificate})
 	case PrimaryTaken: // this Region accepted the role that the old primary offered
@@ -135,13 +135,15 @@ func evolveState(l *MemberState, e Event) {
 // applyPeerHeard removes a Region from the set whose responses recovery is waiting for.
 func applyPeerHeard(l *MemberState, e PeerHeard) {
 	l.Awaits = slices.DeleteFunc(slices.Clone(l.Awaits), func(r string) bool { return r == e.Region })
-	l.Known = e.Known
+	l.Recoveries = e.Known
 	if e.Lost {
 		l.Lost = append(slices.Clone(l.Lost), e.Region)
 	}
 }
 
-func clearRecovery(l *MemberState) { l.Suspended, l.Awaits, l.Lost, l.Known = false, nil, nil, 0 }
+func clearRecovery(l *MemberState) {
+	l.Suspended, l.Awaits, l.Lost, l.Recoveries = false, nil, nil, 0
+}
 
 // clearHandoff resets the state of a key that has just become the primary. It takes part in no
 // handoff, and has no status reports from its replicas yet.

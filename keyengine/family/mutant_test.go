@@ -88,7 +88,7 @@ var mutants = []struct {
 		{"recovery.go", "c.Life != d.env.Life || ", ""},
 	}},
 	{"MissedRecovery", "two-restores", "TestResponderMustKnowAllRecoveries", [][3]string{ // a response counts although its sender missed another recovery
-		{"recovery.go", "if d.local.Known == d.knownRecoveries() {", "if true {"},
+		{"recovery.go", "if d.local.Recoveries == d.knownRecoveries() {", "if true {"},
 		{"recovery.go", "lifeOf(d.env.Lives, p) {\n			return false", "lifeOf(d.env.Lives, p) {\n			return true"},
 	}},
 	{"EarlyRelease", "restore-without-backup", "TestOrphanWaitsForRecoveringPrimary", [][3]string{ // a restored orphan erases material that the primary also lost

@@ -10,7 +10,7 @@ type MessageKind uint8
 const (
 	SendRecord MessageKind = iota + 1
 	SendStatus
-	SendQuestion // a recovery query (rule R13)
+	SendQuestion
 )
 
 // Obligation is a message that a Region must keep resending to Region To until a change in the

@@ -29,7 +29,7 @@ import (
 //	A -> B status          deliver A's status
 //	A -> B record as old   delay the message until "deliver old"
 //	forget A               erase A's state; "save A" and "restore A" back it up and restore it
-//	reborn A               start A's next life (recovery epoch)
+//	reborn A               start A's next life
 //	A -> B question        send a recovery query to B; "as" delays the response
 //	A meets B              let A and B learn each other's life
 //	show A B               print the Regions' states
@@ -54,14 +54,14 @@ type fixture struct {
 	regions    map[string]*MemberState
 	delayed    map[string]message
 	saved      map[string]MemberState
-	lives      map[string]uint64            // each Region's life (recovery epoch); absent means 1
+	lives      map[string]uint64            // each Region's life; absent means 1
 	knownLives map[string]map[string]uint64 // for each Region, the lives that it knows of its peers
 	out        strings.Builder
 }
 
 type message struct {
 	from, to string
-	life     uint64 // the sender's life (recovery epoch)
+	life     uint64 // the sender's life
 	command  Command
 	then     Command // in a recovery response, the Hear that follows the record
 }
@@ -106,7 +106,7 @@ func (s *fixture) step(words []string) {
 	case words[0] == "owes":
 		s.printObligations()
 	case words[0] == "reborn":
-		s.beginLife(words[1])
+		s.startLife(words[1])
 	case words[1] == "meets":
 		s.learnLife(words[0], words[2], s.life(words[2]))
 		s.learnLife(words[2], words[0], s.life(words[0]))
@@ -249,7 +249,7 @@ func (s *fixture) send(from, to, kind string, options []string) {
 			c.Carried = MaterialsToSend(from, l, Obligation{To: to, What: SendRecord})
 		}
 		if slices.Contains(options, "refuse") {
-			c.Refuse = "quota exceeded"
+			c.RejectReason = "quota exceeded"
 		}
 		x.command = c
 	case "status":

@@ -127,9 +127,9 @@ func (l *MemberState) status(from string) *Status {
 	return nil
 }
 
-// opens returns the first record version of the primary's term that c certifies. It is the
+// firstVersion returns the first record version of the primary's term that c certifies. It is the
 // certificate's identity and sort key.
-func (c Certificate) opens() Version {
+func (c Certificate) firstVersion() Version {
 	return Version{Gen: c.Gen, GenBy: c.GenBy, Epoch: c.Epoch}
 }
 
@@ -141,8 +141,8 @@ func withCertificates(certificates, more []Certificate) []Certificate {
 	}
 	out := make([]Certificate, 0, len(certificates)+len(more))
 	out = append(append(out, certificates...), more...)
-	slices.SortStableFunc(out, func(a, b Certificate) int { return a.opens().Compare(b.opens()) })
-	return slices.CompactFunc(out, func(a, b Certificate) bool { return a.opens() == b.opens() })
+	slices.SortStableFunc(out, func(a, b Certificate) int { return a.firstVersion().Compare(b.firstVersion()) })
+	return slices.CompactFunc(out, func(a, b Certificate) bool { return a.firstVersion() == b.firstVersion() })
 }
 
 // missingCertificates returns the entries of offered that certify a change of primary for which
@@ -150,7 +150,7 @@ func withCertificates(certificates, more []Certificate) []Certificate {
 func missingCertificates(certificates, offered []Certificate) []Certificate {
 	var out []Certificate
 	for _, c := range offered {
-		same := func(k Certificate) bool { return k.opens() == c.opens() }
+		same := func(k Certificate) bool { return k.firstVersion() == c.firstVersion() }
 		if !slices.ContainsFunc(certificates, same) && !slices.ContainsFunc(out, same) {
 			out = append(out, c)
 		}

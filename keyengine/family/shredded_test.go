@@ -47,22 +47,22 @@ func (s *shreddedFixture) query(from, to string, delivers bool) {
 	if !slices.Contains(requester.Awaits, to) {
 		return
 	}
-	hear := Hear{From: to, Life: s.life(from), Lives: s.env(to).Lives, Version: peer.Shared.Version}
-	hear.Lacks = MissingMaterials(peer)
+	response := Hear{From: to, Life: s.life(from), Lives: s.env(to).Lives, Version: peer.Shared.Version}
+	response.Missing = MissingMaterials(peer)
 	var carried []MaterialID
 	if has(peer.Held, m2) && !s.stores[from] {
-		hear.Held = []MaterialID{m2}
+		response.Held = []MaterialID{m2}
 		switch {
 		case !s.stores[to]:
-			hear.Lacks = hear.Held
+			response.Missing = response.Held
 		case delivers:
-			carried = hear.Held
+			carried = response.Held
 		default:
-			hear.Undelivered = hear.Held
+			response.Undelivered = response.Held
 		}
 	}
 	s.apply(from, ReceiveRecord{From: to, Record: peer.Shared, Certificates: peer.Certificates, Carried: carried})
-	s.apply(from, hear)
+	s.apply(from, response)
 	if len(carried) > 0 && has(requester.Held, m2) {
 		s.stores[from] = true
 	}

@@ -53,7 +53,7 @@ func (r *Record) validateMembers() error {
 			return errors.New("key record has a member with an empty or overlong Region name")
 		case i > 0 && strings.Compare(r.Members[i-1].Region, m.Region) >= 0:
 			return errors.New("key record members are unsorted or duplicated")
-		case m.Inc.Epoch == 0 || r.Version.Less(m.Inc): // Inc is the record version that added the member
+		case m.Inc.Epoch == 0 || r.Version.Less(m.Inc):
 			return fmt.Errorf("key record member %s has an incarnation that is unset or newer than the record",
 				m.Region)
 		case m.Init != nil && (len(m.Init.Caller) > MaxCaller || len(m.Init.By) > MaxReason):
@@ -81,7 +81,7 @@ func (r *Record) validateMembers() error {
 	if h := r.Handoff; h != nil {
 		to := r.member(h.To)
 		toLiveReplica := to != nil && !to.Gone && h.To != r.Primary
-		if !toLiveReplica || h.Attempt != r.Attempt { // r.Attempt counts the handoffs ever started
+		if !toLiveReplica || h.Attempt != r.Attempt {
 			return errors.New("key record's handoff (change of primary Region) has an invalid target or attempt number")
 		}
 		if len(h.Caller) > MaxCaller || len(h.By) > MaxReason {

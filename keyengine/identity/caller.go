@@ -11,8 +11,7 @@ import (
 // A Caller is an authenticated principal with the policies that apply to it. It is shared by all
 // requests that use the same access key and must not be modified.
 type Caller struct {
-	// Who holds the principal's attributes for policy evaluation, such as its ARN, account and
-	// tags.
+	// Who holds what policies can test about the principal, such as its ARN, account and tags.
 	Who         policy.Principal
 	AccessKeyID string
 	// Policies holds the caller's identity policies (including its groups'), permissions boundary,

@@ -37,7 +37,7 @@ func (d *Directory) DeniedRequest(
 		Context:   policy.Values(denial.Context),
 	}
 	if _, _, isRole := parseRole(denial.Resource); !isRole { // a federated user has no trust policy
-		own.Alone = true
+		own.IdentityOnly = true
 		return q, &own, nil
 	}
 	account, role, ok := d.roleByARN(partition, denial.Resource)

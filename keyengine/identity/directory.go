@@ -185,7 +185,8 @@ func (s *service) caller() *Caller {
 
 // RootCaller returns an account's root user. The account need not be in the directory.
 func (d *Directory) RootCaller(partition, id string) *Caller {
-	c := &Caller{Who: policy.Principal{Kind: policy.Root, Account: id, ARN: iamARN(partition, id, "root"), UserID: id}}
+	root := iamARN(partition, id, "root")
+	c := &Caller{Who: policy.Principal{Kind: policy.Root, Account: id, ARN: root, UserID: id}}
 	if d != nil && d.accounts[id] != nil {
 		d.applyOrganization(c, d.accounts[id])
 	}

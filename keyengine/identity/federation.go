@@ -22,7 +22,7 @@ func (d *Directory) GetFederationToken(m RequestContext, c *Caller, in AssumeRol
 		return nil, apiErr
 	}
 	policies := c.Policies
-	policies.Alone = true
+	policies.IdentityOnly = true
 	resource := policy.Resource{ARN: federatedARN(m.Partition, a.id, in.SessionName), Account: a.id}
 	if apiErr := d.authorizeSession(m, c, &in, "sts:GetFederationToken", resource, &policies); apiErr != nil {
 		return nil, apiErr

@@ -116,8 +116,8 @@ func (d *Directory) Caller(partition string, s *Session, lookupKey func(accessKe
 	c := d.roleCaller(partition, a, r, s.Name)
 	c.AccessKeyID = s.AccessKeyID
 	c.SourceIdentity = s.SourceID
-	c.chain = s.Chain           // the roles assumed so far
-	c.transitive = s.Transitive // the keys of the tags that pass to a further session
+	c.chain = s.Chain
+	c.transitive = s.Transitive
 	c.Who.TokenIssued = issuedAtMillis
 	c.Who.MFA = new(false)
 	if err := c.applySession(a, s.Tags, s.Policy, s.PolicyNames); err != nil {

@@ -28,15 +28,15 @@ func (c Class) String() string { return classNames[c] }
 
 // Spec describes a KMS key spec, such as RSA_2048.
 type Spec struct {
-	Name        string
-	Class       Class
-	Usages      []Usage
-	Importable  bool   // keys may have origin EXTERNAL
-	CustomStore bool   // keys may be in a custom key store
-	Rotates     bool   // supports on-demand and (for origin AWS_KMS) automatic rotation
-	Partition   string // if set, the only AWS partition that offers the spec
-	Lacking     string // if set, an AWS partition that does not offer the spec
-	KeyBytes    int    // raw key length; 0 if the material is a PKCS #8 private key
+	Name            string
+	Class           Class
+	Usages          []Usage
+	Importable      bool // keys may have origin EXTERNAL
+	CustomStore     bool // keys may be in a custom key store
+	Rotates         bool // supports on-demand and (for origin AWS_KMS) automatic rotation
+	OnlyInPartition string
+	NotInPartition  string
+	KeyBytes        int // raw key length; 0 if the material is a PKCS #8 private key
 }
 
 // Usage is a key usage, such as SIGN_VERIFY, and the algorithms that a spec supports for it.
@@ -80,7 +80,7 @@ func Lookup(name string) (Spec, bool) {
 
 // In reports whether the spec is available in an AWS partition.
 func (s Spec) In(partition string) bool {
-	return (s.Partition == "" || s.Partition == partition) && s.Lacking != partition
+	return (s.OnlyInPartition == "" || s.OnlyInPartition == partition) && s.NotInPartition != partition
 }
 
 // Usage returns the named key usage, if the spec supports it.

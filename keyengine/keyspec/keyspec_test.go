@@ -49,8 +49,8 @@ func traits(s keyspec.Spec) string {
 		{"importable", s.Importable},
 		{"custom store", s.CustomStore},
 		{"rotates", s.Rotates},
-		{"only " + s.Partition, s.Partition != ""},
-		{"not " + s.Lacking, s.Lacking != ""},
+		{"only " + s.OnlyInPartition, s.OnlyInPartition != ""},
+		{"not " + s.NotInPartition, s.NotInPartition != ""},
 		{fmt.Sprintf("%d-byte key", s.KeyBytes), s.KeyBytes != 0},
 	} {
 		if w.is {

@@ -80,7 +80,7 @@ func mldsa(set int) Spec {
 // mlkem returns an ML-KEM spec, which is neither importable nor available in the China Regions.
 func mlkem(set int) Spec {
 	s := asymmetric("ML_KEM_"+strconv.Itoa(set), Usage{Encapsulation, []Algorithm{{Name: "ML_KEM"}}})
-	s.Importable, s.Lacking = false, "aws-cn"
+	s.Importable, s.NotInPartition = false, "aws-cn"
 	return s
 }
 
@@ -101,7 +101,7 @@ func sm2() Spec {
 		Usage{EncryptDecrypt, []Algorithm{{Name: "SM2PKE", MaxBytes: 1024}}},
 		Usage{SignVerify, []Algorithm{sign("SM2DSA", 32)}},
 		agreement())
-	s.Partition = "aws-cn"
+	s.OnlyInPartition = "aws-cn"
 	return s
 }
 

@@ -67,7 +67,7 @@ func TestOperations(t *testing.T) {
 
 func TestError(t *testing.T) {
 	for _, tt := range []struct {
-		fault     *Error
+		err       *Error
 		status    int
 		retryable bool
 		text      string
@@ -79,13 +79,13 @@ func TestError(t *testing.T) {
 		{Errorf(DependencyTimeoutException, ""), 503, true, "DependencyTimeoutException"},
 		{&Error{Code: "Odd", Status: 413}, 413, false, "Odd"},
 	} {
-		if got := tt.fault.StatusCode(); got != tt.status {
-			t.Errorf("%v: status %d, want %d", tt.fault, got, tt.status)
+		if got := tt.err.StatusCode(); got != tt.status {
+			t.Errorf("%v: status %d, want %d", tt.err, got, tt.status)
 		}
-		if got := tt.fault.Retryable(); got != tt.retryable {
-			t.Errorf("%v: retryable is %v", tt.fault, got)
+		if got := tt.err.Retryable(); got != tt.retryable {
+			t.Errorf("%v: retryable is %v", tt.err, got)
 		}
-		if got := tt.fault.Error(); got != tt.text {
+		if got := tt.err.Error(); got != tt.text {
 			t.Errorf("text is %q, want %q", got, tt.text)
 		}
 	}

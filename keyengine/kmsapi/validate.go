@@ -31,15 +31,15 @@ const (
 
 // constraint holds the service model's validation rules for one shape.
 type constraint struct {
-	min, max int // bounds on the length or value; max is 0 if unbounded
-	source   string
-	pattern  *regexp.Regexp // compiled from source, anchored at both ends
-	plain    *[256]bool     // bytes that always match pattern, for a fast path; may be nil
-	enum     []string       // valid values, in the order that error messages list them
-	listed   []string       // if set, error messages list these values instead of enum
-	also     []string       // values accepted in addition to enum
-	secret   bool
-	each     string // for a list, the name of the element shape
+	min, max  int // bounds on the length or value; max is 0 if unbounded
+	source    string
+	pattern   *regexp.Regexp // compiled from source, anchored at both ends
+	plain     *[256]bool     // bytes that always match pattern, for a fast path; may be nil
+	enum      []string       // valid values, in the order that error messages list them
+	shownEnum []string       // if set, error messages list these values instead of enum
+	alsoValid []string
+	secret    bool
+	each      string // for a list, the name of the element shape
 }
 
 // violations collects the constraint violations of one request.
@@ -142,7 +142,7 @@ func (c *constraint) violatedBy(s string) []string {
 	if c.pattern != nil && !c.allPlain(s) && !c.pattern.MatchString(s) {
 		messages = append(messages, c.patternMessage())
 	}
-	if c.enum != nil && !slices.Contains(c.enum, s) && !slices.Contains(c.also, s) {
+	if c.enum != nil && !slices.Contains(c.enum, s) && !slices.Contains(c.alsoValid, s) {
 		messages = append(messages, c.enumMessage())
 	}
 	return messages
@@ -220,8 +220,8 @@ func (c *constraint) patternMessage() string {
 
 func (c *constraint) enumMessage() string {
 	values := c.enum
-	if c.listed != nil {
-		values = c.listed
+	if c.shownEnum != nil {
+		values = c.shownEnum
 	}
 	return "Member must satisfy enum value set: [" + strings.Join(values, ", ") + "]"
 }
@@ -253,9 +253,9 @@ func truncate(s string) string {
 	if len(s) <= maxShown {
 		return s
 	}
-	cut := maxShown
-	for cut > 0 && !utf8.RuneStart(s[cut]) {
-		cut--
+	end := maxShown
+	for end > 0 && !utf8.RuneStart(s[end]) {
+		end--
 	}
-	return s[:cut] + "..."
+	return s[:end] + "..."
 }

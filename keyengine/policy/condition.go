@@ -42,10 +42,10 @@ func compileCondition(c *Condition, variables bool) (compiledCondition, error) {
 	var known bool
 	t.operator, known = operators[name]
 	modified := t.ifExists || t.set != noSet
-	if !known || (t.compare == absence && modified) { // the Null operator takes no modifiers
+	if !known || (t.compare == nullCheck && modified) { // the Null operator takes no modifiers
 		return compiledCondition{}, awsMessage(fmt.Sprintf("Invalid Condition type : %.64s", c.Operator))
 	}
-	t.lacksSet = t.set == noSet && t.compare != absence && isMultivalued(t.key)
+	t.lacksSet = t.set == noSet && t.compare != nullCheck && isMultivalued(t.key)
 	for _, s := range c.Values {
 		o, err := t.operand(s, variables)
 		if err != nil {
@@ -67,7 +67,7 @@ func (t *compiledCondition) holds(e *evaluation, deny bool) bool {
 	}
 	var buf [1]string // storage for a single value, which saves lookup an allocation
 	values := e.lookup(t.key, &buf)
-	if t.compare == absence { // the Null operator
+	if t.compare == nullCheck {
 		return t.isAbsent(len(values) == 0)
 	}
 	if len(values) == 0 {

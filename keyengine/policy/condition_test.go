@@ -33,7 +33,7 @@ func requestFrom(sourceARN ...string) *policy.Request {
 func statementApplies(doc *policy.Document, r *policy.Request) bool {
 	p := &policy.Policies{Resource: doc}
 	if doc.Statements[0].Principals == nil {
-		p = &policy.Policies{Alone: true, Identity: []policy.Attached{{Document: doc}}}
+		p = &policy.Policies{IdentityOnly: true, Identity: []policy.Attached{{Document: doc}}}
 	}
 	return policy.Evaluate(r, p).By.Statement == 1
 }

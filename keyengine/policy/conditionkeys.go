@@ -11,7 +11,7 @@ import (
 // variableKey captures the condition key of a policy variable.
 var variableKey = regexp.MustCompile(`\$\{([^},:]+:[^},]+)`)
 
-// UnsupportedKeys returns up to [MaxNear] condition keys that the policy uses but Meridian never
+// UnsupportedKeys returns up to [MaxNearMisses] condition keys that the policy uses but Meridian never
 // sets, including misspelled ones.
 func (d *Document) UnsupportedKeys() (keys []string) {
 	for i := range d.Statements {
@@ -33,10 +33,10 @@ func (s *Statement) unsupportedKeys() []string {
 	return slices.DeleteFunc(append(keys, variablesIn(values)...), SupportsKey)
 }
 
-// Warnings describes up to [MaxNear] conditions that parse, but that cannot work as their author intended.
+// Warnings describes up to [MaxNearMisses] conditions that parse, but that cannot work as their author intended.
 func (d *Document) Warnings() (warnings []string) {
 	for i := range d.rules {
-		warnings = d.rules[i].appendWarnings(warnings, d.where(0, "", i))
+		warnings = d.rules[i].appendWarnings(warnings, d.location(0, "", i))
 	}
 	return warnings
 }
@@ -45,7 +45,7 @@ func (d *Document) Warnings() (warnings []string) {
 func (r *rule) appendWarnings(warnings []string, w Where) []string {
 	for _, c := range r.conditions {
 		problem := cmp.Or(c.setProblem(), c.arnProblem(r.deny))
-		if problem != "" && len(warnings) < MaxNear {
+		if problem != "" && len(warnings) < MaxNearMisses {
 			warnings = append(warnings, fmt.Sprintf("%v: %s %s %s", w, c.source.Operator, c.source.Key, problem))
 		}
 	}
@@ -102,7 +102,7 @@ func variablesIn(values []string) (keys []string) {
 // appendKey appends a condition key to a list, unless the list has it or is full.
 func appendKey(keys []string, key string) []string {
 	listed := slices.ContainsFunc(keys, func(other string) bool { return strings.EqualFold(other, key) })
-	if listed || len(keys) == MaxNear {
+	if listed || len(keys) == MaxNearMisses {
 		return keys
 	}
 	return append(keys, key)

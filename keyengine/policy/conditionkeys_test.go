@@ -50,11 +50,11 @@ func TestUnsupportedKeys(t *testing.T) {
 	}
 
 	var many []any
-	for i := range policy.MaxNear + 1 {
+	for i := range policy.MaxNearMisses + 1 {
 		many = append(many, on("kms:*", fmt.Sprint("x:", i), "x"))
 	}
-	if got := must(t)(policy.Parse(document(many...))).UnsupportedKeys(); len(got) != policy.MaxNear {
-		t.Errorf("got %d keys, want %d", len(got), policy.MaxNear)
+	if got := must(t)(policy.Parse(document(many...))).UnsupportedKeys(); len(got) != policy.MaxNearMisses {
+		t.Errorf("got %d keys, want %d", len(got), policy.MaxNearMisses)
 	}
 }
 

@@ -128,14 +128,14 @@ func (d *Decision) Message(r *Request) string {
 	// The error must not reveal the key's existence to another account, or to a caller that has
 	// only a ciphertext.
 	crossAccount := r.fromOtherAccount() && strings.HasPrefix(r.Action, "kms:")
-	hideExistence := d.deniedByResource() && (crossAccount || r.Resource.Sealed)
+	hideExistence := d.deniedByResource() && (crossAccount || r.Resource.FromCiphertext)
 	if hideExistence {
 		because = " because the resource does not exist in this Region, no resource-based policies allow access, " +
 			"or a resource-based policy explicitly denies access"
 	}
 	on := " on resource: " + r.Resource.ARN
 	switch {
-	case r.Resource.Sealed && (crossAccount || hideExistence):
+	case r.Resource.FromCiphertext && (crossAccount || hideExistence):
 		on = " on the resource associated with this ciphertext"
 	case crossAccount:
 		on = " on this resource"

@@ -361,7 +361,7 @@ func (d *tableRunner) call(at, who, op string, settings []string) (*policy.Reque
 		}
 		switch name {
 		case "key":
-			p.Resource, p.Alone = d.document(at, value), value == "none"
+			p.Resource, p.IdentityOnly = d.document(at, value), value == "none"
 		case "iam":
 			p.Identity = d.attached(at, value)
 		case "session":

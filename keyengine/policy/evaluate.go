@@ -67,8 +67,8 @@ func (f *layerResult) denies() bool { return f.deny.Statement > 0 }
 // resourceResult is the result of evaluating a resource-based policy.
 type resourceResult struct {
 	layerResult
-	match principalMatch // strongest principal match among the Allow statements
-	via   Where          // statement that delegates to the account's IAM policies
+	match      principalMatch // strongest principal match among the Allow statements
+	delegation Where          // statement that delegates to the account's IAM policies
 }
 
 func (e *evaluation) decide() Decision {
@@ -160,9 +160,9 @@ func (e *evaluation) evaluatePolicy(l Layer, a Attached, f *layerResult) {
 			continue
 		}
 		if r.deny {
-			f.deny = a.where(l, a.Name, i)
+			f.deny = a.location(l, a.Name, i)
 		} else {
-			f.allow = a.where(l, a.Name, i)
+			f.allow = a.location(l, a.Name, i)
 		}
 	}
 }
@@ -203,14 +203,14 @@ func (e *evaluation) evaluateResourcePolicy(doc *Document, name string) (result 
 		}
 		switch {
 		case r.deny:
-			result.deny = doc.where(LayerResource, name, i)
+			result.deny = doc.location(LayerResource, name, i)
 			return result
 		case match == matchDelegated:
-			if result.via.Statement == 0 { // none yet: statements are numbered from 1
-				result.via = doc.where(LayerResource, name, i)
+			if result.delegation.Statement == 0 { // none yet: statements are numbered from 1
+				result.delegation = doc.location(LayerResource, name, i)
 			}
 		default:
-			result.allow = doc.where(LayerResource, name, i)
+			result.allow = doc.location(LayerResource, name, i)
 			result.match = match
 		}
 	}
@@ -285,7 +285,7 @@ func (v *verdict) decide() Decision {
 	switch {
 	case v.e.policies.Retirement != nil:
 		return v.retire(v.e.policies.Retirement)
-	case v.e.policies.Alone:
+	case v.e.policies.IdentityOnly:
 		return v.identityOnly()
 	case v.e.fromOtherAccount():
 		return v.crossAccount()
@@ -319,9 +319,9 @@ func (v *verdict) sameAccount() Decision {
 	if r.match == matchDirect || (r.match == matchLimited && v.limitedBy == 0) {
 		return v.allowedByResource()
 	}
-	allowedByIdentity := r.via.Statement > 0 && v.identity.allows()
+	allowedByIdentity := r.delegation.Statement > 0 && v.identity.allows()
 	if allowedByIdentity && v.limitedBy == 0 {
-		return Decision{Allowed: true, Reason: ByIdentity, By: v.identity.allow, Via: r.via}
+		return Decision{Allowed: true, Reason: ByIdentity, By: v.identity.allow, Via: r.delegation}
 	}
 	d := v.grant()
 	switch {
@@ -329,8 +329,8 @@ func (v *verdict) sameAccount() Decision {
 		return d
 	case v.limitedBy != 0 && (d.Reason == v.limitedBy || r.match == matchLimited || allowedByIdentity):
 		return Decision{Reason: v.limitedBy}
-	case r.via.Statement > 0:
-		return Decision{Reason: NoIdentity, Via: r.via}
+	case r.delegation.Statement > 0:
+		return Decision{Reason: NoIdentity, Via: r.delegation}
 	}
 	return Decision{Reason: NoResource}
 }
@@ -355,7 +355,7 @@ func (v *verdict) crossAccount() Decision {
 	r := &v.resource
 	given := r.allow
 	if r.match == matchNone {
-		given = r.via
+		given = r.delegation
 	}
 	switch {
 	case given.Statement == 0:

@@ -6,8 +6,8 @@ import (
 	"strings"
 )
 
-// MaxNear is the maximum number of near misses that Explain returns.
-const MaxNear = 32
+// MaxNearMisses is the maximum number of near misses that Explain returns.
+const MaxNearMisses = 32
 
 // Explain returns the same decision as Evaluate, plus the conditions that decided and the near misses:
 // statements that failed on exactly one element, and the caller's grants that do not cover the request.
@@ -37,7 +37,7 @@ type explanation struct {
 }
 
 func (x *explanation) add(n NearMiss) {
-	if len(x.Near) < MaxNear {
+	if len(x.Near) < MaxNearMisses {
 		x.Near = append(x.Near, n)
 	}
 }
@@ -49,7 +49,7 @@ func (x *explanation) read(l Layer, level int, list []Attached) {
 		}
 		for i := range a.rules {
 			parts, failed := a.rules[i].failures(x.e, &a.Statements[i])
-			w := a.where(l, a.Name, i)
+			w := a.location(l, a.Name, i)
 			w.Level = level
 			x.noteTraps(&a.rules[i], &a.Statements[i], w)
 			switch {
@@ -150,7 +150,7 @@ func (x *explanation) grants() {
 	}
 	for _, g := range x.e.Principal.grantees() {
 		for id, grant := range x.e.policies.Grants.To(g.name) {
-			if len(x.Near) == MaxNear {
+			if len(x.Near) == MaxNearMisses {
 				return
 			}
 			if why := grant.WhyNot(op, x.e.EncryptionContext); why != "" {

@@ -77,7 +77,7 @@ func TestMessages(t *testing.T) {
 // TestKeys checks which condition keys Evaluate derives from the Request and which it looks up in
 // the Context.
 func TestKeys(t *testing.T) {
-	for asks, names := range map[bool]string{
+	for looksUp, names := range map[bool]string{
 		false: `
 		kms:CallerAccount kms:EncryptionContext: kms:EncryptionContextKeys aws:CurrentTime aws:EpochTime
 		aws:MultiFactorAuthAge aws:MultiFactorAuthPresent aws:PrincipalAccount aws:PrincipalArn aws:PrincipalIsAWSService
@@ -97,15 +97,15 @@ func TestKeys(t *testing.T) {
 			if strings.HasSuffix(name, ":") || strings.HasSuffix(name, "/") {
 				name += "x"
 			}
-			asked := false
+			lookedUp := false
 			r := &policy.Request{Principal: caller("A/user/alice"), Action: "kms:Decrypt", Resource: policy.Resource{ARN: "*"}, Context: lookup(func(key string) []string {
-				asked = asked || key == name
+				lookedUp = lookedUp || key == name
 				return nil
 			})}
 			doc := must(t)(policy.ParseIdentity(iamDocument(`{"Effect":"Allow","Action":"*","Resource":"*","Condition":{"Null":{"` + name + `":"false"}}}`)))
-			policy.Evaluate(r, &policy.Policies{Alone: true, Identity: []policy.Attached{{Document: doc}}})
-			if asked != asks {
-				t.Errorf("%s: looked up in the Context: %t", name, asked)
+			policy.Evaluate(r, &policy.Policies{IdentityOnly: true, Identity: []policy.Attached{{Document: doc}}})
+			if lookedUp != looksUp {
+				t.Errorf("%s: looked up in the Context: %t", name, lookedUp)
 			}
 		}
 	}

@@ -48,11 +48,12 @@ type part struct {
 	fallback    *string
 }
 
-// compile compiles a policy value. The flags enable the * and ? wildcards and ${…} policy variables,
-// which are otherwise literal text. Wildcards are encoded as the control bytes anyRun and anyOne, which
-// leaves * and ? free to be literals. A value with variables becomes a list of parts that alternates
-// text and variables.
-func compile(s string, wildcards, variables bool) (pattern, error) {
+// patternSyntax enables the * and ? wildcards and ${…} policy variables, which are otherwise literal text.
+type patternSyntax struct{ wildcards, variables bool }
+
+// compile compiles a policy value. Wildcards are encoded as the control bytes anyRun and anyOne, which leaves * and ?
+// free to be literals. A value with variables becomes a list of parts that alternates text and variables.
+func compile(s string, syntax patternSyntax) (pattern, error) {
 	switch {
 	case len(s) > maxPatternBytes:
 		return pattern{}, fmt.Errorf("a value has %d bytes, at most %d are allowed", len(s), maxPatternBytes)
@@ -64,13 +65,13 @@ func compile(s string, wildcards, variables bool) (pattern, error) {
 	var text strings.Builder
 	for i := 0; i < len(s); i++ {
 		switch {
-		case wildcards && s[i] == '*':
+		case syntax.wildcards && s[i] == '*':
 			text.WriteByte(anyRun)
 			p.wild = true
-		case wildcards && s[i] == '?':
+		case syntax.wildcards && s[i] == '?':
 			text.WriteByte(anyOne)
 			p.wild = true
-		case variables && strings.HasPrefix(s[i:], "${"):
+		case syntax.variables && strings.HasPrefix(s[i:], "${"):
 			inner, _, closed := strings.Cut(s[i+len("${"):], "}")
 			if !closed {
 				return pattern{}, fmt.Errorf("the policy variable in %.64q is not closed", s)

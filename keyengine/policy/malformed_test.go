@@ -103,7 +103,7 @@ func TestVariablesRequireVersion2012(t *testing.T) {
 		doc := must(t)(policy.ParseIdentity(version + text[1:]))
 		for _, alias := range []string{"alias/alice", "alias/${aws:username}"} {
 			r := &policy.Request{Principal: caller("A/user/alice"), Action: "kms:Decrypt", Resource: policy.Resource{ARN: "*"}, Context: policy.Values{"kms:requestalias": {alias}}}
-			d := policy.Evaluate(r, &policy.Policies{Alone: true, Identity: []policy.Attached{{Document: doc}}})
+			d := policy.Evaluate(r, &policy.Policies{IdentityOnly: true, Identity: []policy.Attached{{Document: doc}}})
 			if d.Allowed != (alias == allowed[0]) {
 				t.Errorf("%s %s: allowed %t", version, alias, d.Allowed)
 			}
@@ -166,7 +166,7 @@ func FuzzEvaluate(f *testing.F) {
 			if !resourceAllows(resource) && d.Allowed {
 				t.Fatalf("nothing allows it: %+v", d)
 			}
-			if len(d.Near) > policy.MaxNear {
+			if len(d.Near) > policy.MaxNearMisses {
 				t.Fatalf("%d near misses", len(d.Near))
 			}
 			if d.Allowed && action != "" && !strings.Contains(strings.ToLower(text), "allow") {

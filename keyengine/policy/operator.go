@@ -23,7 +23,7 @@ const (
 	binary
 	address
 	likeARN
-	absence // the Null operator
+	nullCheck
 )
 
 // order is a bit set of the comparison results that satisfy a numeric or date operator.
@@ -70,7 +70,7 @@ var operators = map[string]operator{
 	"ArnLike":                   {compare: likeARN},
 	"ArnNotEquals":              {compare: likeARN, negated: true},
 	"ArnNotLike":                {compare: likeARN, negated: true},
-	"Null":                      {compare: absence},
+	"Null":                      {compare: nullCheck},
 }
 
 // operand is a condition value, parsed according to its operator.
@@ -88,26 +88,25 @@ type operand struct {
 // contain policy variables. A value that the operator could never match is an error, because it would
 // silently disable a Deny.
 func (op operator) operand(s string, variables bool) (o operand, err error) {
-	const withWildcards, noWildcards = true, false
 	ok := true
 	switch op.compare {
 	case sameText, sameFolded:
-		o.pattern, err = compile(s, noWildcards, variables)
+		o.pattern, err = compile(s, patternSyntax{variables: variables})
 	case likeText:
-		o.pattern, err = compile(s, withWildcards, variables)
+		o.pattern, err = compile(s, patternSyntax{wildcards: true, variables: variables})
 	case likeARN:
 		o.isARN = strings.HasPrefix(s, "arn:") && len(splitARN(s, variables)) == arnParts
 		if o.isARN {
 			o.arn, err = compileResource(s, variables)
 		} else {
-			o.pattern, err = compile(s, withWildcards, variables)
+			o.pattern, err = compile(s, patternSyntax{wildcards: true, variables: variables})
 		}
 	case number:
 		o.number, ok = parseNumber(s)
 	case date:
 		o.date, ok = parseDate(s)
 	case boolean:
-		o.pattern, err = compile(strings.ToLower(s), noWildcards, variables)
+		o.pattern, err = compile(strings.ToLower(s), patternSyntax{variables: variables})
 		if err == nil && o.pattern.parts == nil { // no variables, so the value is already known
 			ok = o.pattern.text == "true" || o.pattern.text == "false"
 		}
@@ -115,7 +114,7 @@ func (op operator) operand(s string, variables bool) (o operand, err error) {
 		o.text, ok = parseBinary(s)
 	case address:
 		o.network, ok = parseNetwork(s)
-	case absence: // the Null operator
+	case nullCheck:
 		o.text = strings.ToLower(s)
 		ok = o.text == "true" || o.text == "false"
 	}

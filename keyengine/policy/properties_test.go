@@ -37,7 +37,7 @@ var (
 	}
 )
 
-func drawStatement(t *rapid.T, kind, effect string) any {
+func generateStatement(t *rapid.T, kind, effect string) any {
 	words := []string{effect}
 	if effect == "" {
 		words[0] = rapid.SampledFrom([]string{"allow", "allow", "allow", "deny"}).Draw(t, "effect")
@@ -52,13 +52,13 @@ func drawStatement(t *rapid.T, kind, effect string) any {
 	return readStatement(kind, append(words, rapid.SampledFrom(conditions).Draw(t, "condition")...))
 }
 
-func drawFixture(t *rapid.T) *fixture {
+func generateFixture(t *rapid.T) *fixture {
 	w := &fixture{who: rapid.SampledFrom(callers).Draw(t, "who"), op: rapid.SampledFrom([]string{"kms:Decrypt", "kms:Encrypt", "kms:PutKeyPolicy"}).Draw(t, "op")}
 	w.settings = rapid.SliceOfN(rapid.SampledFrom([]string{"kms:ViaService=a", "kms:ViaService=b", "ec:x=alice", "ec:y=1"}), 0, 3).Draw(t, "settings")
 	list := func(kind, name string, least int) []any {
 		var out []any
 		for range rapid.IntRange(least, 3).Draw(t, name) {
-			out = append(out, drawStatement(t, kind, ""))
+			out = append(out, generateStatement(t, kind, ""))
 		}
 		return out
 	}
@@ -128,7 +128,7 @@ func (f *fixture) add(t *rapid.T, effect string) {
 	}
 	l := f.layers()[i]
 	at := rapid.IntRange(0, len(*l)).Draw(t, "at")
-	*l = slices.Insert(slices.Clone(*l), at, drawStatement(t, kind, effect))
+	*l = slices.Insert(slices.Clone(*l), at, generateStatement(t, kind, effect))
 }
 
 func (f *fixture) present() []int {
@@ -143,7 +143,7 @@ func (f *fixture) present() []int {
 
 func TestAddingAllowNeverRevokesAccess(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		w := drawFixture(t)
+		w := generateFixture(t)
 		before := w.decide(t)
 		w.add(t, "allow")
 		if after := w.decide(t); before.Allowed && !after.Allowed {
@@ -154,7 +154,7 @@ func TestAddingAllowNeverRevokesAccess(t *testing.T) {
 
 func TestAddingDenyNeverGrantsAccess(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		w := drawFixture(t)
+		w := generateFixture(t)
 		before := w.decide(t)
 		w.add(t, "deny")
 		if after := w.decide(t); !before.Allowed && after.Allowed {
@@ -165,7 +165,7 @@ func TestAddingDenyNeverGrantsAccess(t *testing.T) {
 
 func TestOrderIsIrrelevant(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		w := drawFixture(t)
+		w := generateFixture(t)
 		before := w.decide(t)
 		for _, l := range w.layers() {
 			*l = rapid.Permutation(*l).Draw(t, "order")
@@ -179,9 +179,9 @@ func TestOrderIsIrrelevant(t *testing.T) {
 // A key policy that has only a Deny statement allows nothing.
 func TestDeniesAloneAllowNothing(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		w := drawFixture(t)
+		w := generateFixture(t)
 		w.grant, w.identity = nil, nil
-		w.key = []any{drawStatement(t, "key", "deny")}
+		w.key = []any{generateStatement(t, "key", "deny")}
 		if d := w.decide(t); d.Allowed {
 			t.Fatalf("allowed: %+v", d)
 		}

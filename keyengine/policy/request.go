@@ -26,11 +26,11 @@ type Request struct {
 
 // Resource is the target of a request.
 type Resource struct {
-	ARN     string            // key, alias or role ARN; "*" if the request has no resource
-	Account string            // ID of the owning account
-	Aliases []string          // kms:ResourceAliases, with the alias/ prefix; if nil, Context supplies them
-	Tags    map[string]string // aws:ResourceTag condition keys
-	Sealed  bool              // the key was identified by the ciphertext, not by a request parameter
+	ARN            string            // key, alias or role ARN; "*" if the request has no resource
+	Account        string            // ID of the owning account
+	Aliases        []string          // kms:ResourceAliases, with the alias/ prefix; if nil, Context supplies them
+	Tags           map[string]string // aws:ResourceTag condition keys
+	FromCiphertext bool
 }
 
 // Context supplies condition key values on demand. Lookup receives a lowercase key and returns an
@@ -56,9 +56,9 @@ type Policies struct {
 	Resource *Document
 	// Shared is the additional policy of a key that is shared through AWS RAM, or nil.
 	Shared *Document
-	// Alone means that identity policies alone decide, because the request (such as ListKeys) has
+	// IdentityOnly means that identity policies alone decide, because the request (such as ListKeys) has
 	// no resource-based policy.
-	Alone bool
+	IdentityOnly bool
 	// Grants holds the key's grants, or is nil if it has none.
 	Grants Grants
 	// Retirement is the grant that a RetireGrant request names, or nil.

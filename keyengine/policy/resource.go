@@ -30,7 +30,7 @@ func compileResource(s string, variables bool) (resource, error) {
 			text = parts[i]
 		}
 		var err error
-		if r.part[i], err = compile(text, true, variables); err != nil {
+		if r.part[i], err = compile(text, patternSyntax{wildcards: true, variables: variables}); err != nil {
 			return resource{}, err
 		}
 	}

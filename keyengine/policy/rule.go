@@ -70,8 +70,8 @@ func (s *Statement) located(i int, err error) error {
 	return fmt.Errorf("line %d: statement %d: %w", s.Line, i+1, err)
 }
 
-// where returns the location of the document's i'th statement.
-func (d *Document) where(l Layer, name string, i int) Where {
+// location identifies the document's i'th statement.
+func (d *Document) location(l Layer, name string, i int) Where {
 	s := &d.Statements[i]
 	return Where{Layer: l, Policy: name, Statement: i + 1, Sid: s.Sid, Line: s.Line}
 }
@@ -96,7 +96,7 @@ func compileAction(a string) (actionPattern, error) {
 	if a == "*" {
 		return actionPattern{form: allActions}, nil
 	}
-	p, err := compile(strings.ToLower(a), true, false)
+	p, err := compile(strings.ToLower(a), patternSyntax{wildcards: true})
 	if err != nil {
 		return actionPattern{}, err
 	}

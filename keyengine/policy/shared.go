@@ -15,8 +15,8 @@ func (o resourceResult) merged(shared resourceResult) resourceResult {
 	if shared.match > o.match {
 		o.allow, o.match = shared.allow, shared.match
 	}
-	if o.via.Statement == 0 {
-		o.via = shared.via
+	if o.delegation.Statement == 0 {
+		o.delegation = shared.delegation
 	}
 	return o
 }

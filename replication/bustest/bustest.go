@@ -23,8 +23,8 @@ import (
 // Fixture holds two Regions' endpoints of a lossless bus under test.
 type Fixture struct {
 	A, B replication.Bus
-	// Cut blocks or unblocks requests from A to B. If it is nil, the partition test is skipped.
-	Cut func(cut bool)
+	// Partition blocks or unblocks requests from A to B. If it is nil, the partition test is skipped.
+	Partition func(blocked bool)
 }
 
 // Names of the two Regions in a Fixture.
@@ -215,9 +215,9 @@ func testStopWaitsForHandlers(t *testing.T, f Fixture) {
 		close(ended)
 		return []byte("done")
 	})
-	asked := make(chan struct{})
+	requested := make(chan struct{})
 	go func() {
-		defer close(asked)
+		defer close(requested)
 		ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 		defer cancel()
 		_, _ = f.A.Request(ctx, b, replication.KindRecord, nil)
@@ -229,7 +229,7 @@ func testStopWaitsForHandlers(t *testing.T, f Fixture) {
 	default:
 		t.Error("stop returned while a handler ran")
 	}
-	<-asked
+	<-requested
 }
 
 func testStopEndsServing(t *testing.T, f Fixture) {
@@ -250,19 +250,19 @@ func testServeAfterStop(t *testing.T, f Fixture) {
 }
 
 func testPartitionAndHeal(t *testing.T, f Fixture) {
-	if f.Cut == nil {
+	if f.Partition == nil {
 		t.Skip("this bus does not support partitions")
 	}
 	Serve(t, f.A, echo)
 	Serve(t, f.B, echo)
-	f.Cut(true)
+	f.Partition(true)
 	ctx, cancel := context.WithTimeout(context.Background(), 100*time.Millisecond)
 	defer cancel()
 	_, err := f.A.Request(ctx, b, replication.KindStatus, nil)
 	wantError(t, err, replication.ErrUnreachable, replication.ErrNoResponse)
 	got, err := request(f.B, a, replication.KindStatus, []byte("the other way"))
 	want(t, got, err, b+" st the other way")
-	f.Cut(false)
+	f.Partition(false)
 	got, err = eventually(func() ([]byte, error) { return request(f.A, b, replication.KindStatus, []byte("again")) })
 	want(t, got, err, a+" st again")
 }

@@ -44,7 +44,7 @@ type Network struct {
 	mu      sync.Mutex
 	options Options
 	random  *rand.Rand
-	cut     map[[2]string]bool
+	blocked map[[2]string]bool
 	serving map[string]*serving
 	epoch   int // incremented by Wipe; messages sent in an earlier epoch are dropped
 	tap     func(src, dst string, kind replication.Kind, envelope []byte)
@@ -57,7 +57,7 @@ func New(o Options) *Network {
 	}
 	n := &Network{
 		options: o, random: rand.New(rand.NewPCG(o.Seed, 1)),
-		cut: make(map[[2]string]bool), serving: make(map[string]*serving),
+		blocked: make(map[[2]string]bool), serving: make(map[string]*serving),
 	}
 	n.ctx, n.cancel = context.WithCancel(context.Background())
 	return n
@@ -79,12 +79,12 @@ func (n *Network) SetLoss(p float64) {
 	n.options.Loss = p
 }
 
-// Cut blocks or unblocks requests from one Region to another, and their responses. Requests in the
+// Partition blocks or unblocks requests from one Region to another, and their responses. Requests in the
 // opposite direction are not affected.
-func (n *Network) Cut(from, to string, cut bool) {
+func (n *Network) Partition(from, to string, blocked bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.cut[[2]string{from, to}] = cut
+	n.blocked[[2]string{from, to}] = blocked
 }
 
 // Wipe drops all messages that are currently in flight.
@@ -153,7 +153,7 @@ func (n *Network) delay() time.Duration {
 func (n *Network) canDeliver(src, dst string, epoch int) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return n.epoch == epoch && !n.cut[[2]string{src, dst}]
+	return n.epoch == epoch && !n.blocked[[2]string{src, dst}]
 }
 
 // Request sends a message to Region dst and waits for the response. It implements replication.Bus.

@@ -18,7 +18,7 @@ func TestConformance(t *testing.T) {
 	bustest.Run(t, func(t *testing.T, a, b string) bustest.Fixture {
 		network := membus.New(membus.Options{Seed: 1, Delay: time.Millisecond})
 		t.Cleanup(network.Close)
-		return bustest.Fixture{A: network.Join(a), B: network.Join(b), Cut: func(cut bool) { network.Cut(a, b, cut) }}
+		return bustest.Fixture{A: network.Join(a), B: network.Join(b), Partition: func(blocked bool) { network.Partition(a, b, blocked) }}
 	})
 }
 
@@ -40,7 +40,7 @@ func echo(t *testing.T, b *membus.Bus) func() []string {
 }
 
 // send sends concurrent requests and returns how many got a response and how many timed out.
-func send(t *testing.T, a *membus.Bus, messages int) (answered, timedOut int) {
+func send(t *testing.T, a *membus.Bus, messages int) (responses, timedOut int) {
 	t.Helper()
 	errs := make(chan error, messages)
 	for i := range messages {
@@ -53,18 +53,18 @@ func send(t *testing.T, a *membus.Bus, messages int) (answered, timedOut int) {
 	for range messages {
 		switch err := <-errs; {
 		case err == nil:
-			answered++
+			responses++
 		case errors.Is(err, replication.ErrNoResponse):
 			timedOut++
 		default:
 			t.Fatal(err)
 		}
 	}
-	return answered, timedOut
+	return responses, timedOut
 }
 
 func TestLosesRepeatsAndReorders(t *testing.T) {
-	run := func(seed uint64) (arrived []string, answered int) {
+	run := func(seed uint64) (arrived []string, responses int) {
 		synctest.Test(t, func(t *testing.T) {
 			network := membus.New(membus.Options{Seed: seed, Loss: 0.3, Duplicate: 0.3, Delay: 100 * time.Millisecond})
 			defer network.Close()
@@ -75,19 +75,19 @@ func TestLosesRepeatsAndReorders(t *testing.T) {
 				t.Fatalf("%d responses and %d timeouts for %d requests", ok, timedOut, messages)
 			}
 			time.Sleep(time.Second) // virtual time, for the last duplicates to arrive
-			arrived, answered = got(), ok
+			arrived, responses = got(), ok
 		})
-		return arrived, answered
+		return arrived, responses
 	}
-	arrived, answered := run(7)
+	arrived, responses := run(7)
 	if slices.IsSorted(arrived) {
 		t.Error("nothing was reordered")
 	}
-	if distinct := len(slices.Compact(slices.Sorted(slices.Values(arrived)))); distinct == len(arrived) || distinct < answered {
-		t.Errorf("%d arrived, %d of them distinct, %d answered", len(arrived), distinct, answered)
+	if distinct := len(slices.Compact(slices.Sorted(slices.Values(arrived)))); distinct == len(arrived) || distinct < responses {
+		t.Errorf("%d arrived, %d of them distinct, %d answered", len(arrived), distinct, responses)
 	}
-	if _, other := run(8); other == answered {
-		if _, third := run(9); third == answered {
+	if _, other := run(8); other == responses {
+		if _, third := run(9); third == responses {
 			t.Error("three different seeds gave the same result")
 		}
 	}
@@ -117,18 +117,18 @@ func TestWipeDropsMessagesInFlight(t *testing.T) {
 	})
 }
 
-func TestCutIsOneWay(t *testing.T) {
+func TestPartitionIsOneWay(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		network := membus.New(membus.Options{Seed: 1})
 		defer network.Close()
 		a, b := network.Join("a"), network.Join("b")
 		echo(t, a)
 		echo(t, b)
-		network.Cut("a", "b", true)
+		network.Partition("a", "b", true)
 		if _, timedOut := send(t, a, 1); timedOut != 1 {
 			t.Error("a request crossed the partition")
 		}
-		if _, err := b.Request(context.Background(), "a", replication.KindKey, []byte("x")); err != nil {
+		if _, err := b.Request(context.Background(), "a", replication.KindProbe, []byte("x")); err != nil {
 			t.Errorf("the other way: %v", err)
 		}
 	})

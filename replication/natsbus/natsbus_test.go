@@ -118,36 +118,36 @@ func pair(t *testing.T, n network.Network, count int, tune func(*natsbus.Config)
 
 func TestConformance(t *testing.T) {
 	bustest.Run(t, func(t *testing.T, a, b string) bustest.Fixture {
-		var cut atomic.Bool
+		var partitioned atomic.Bool
 		ra, rb := newRegion(t, a), newRegion(t, b)
 		start(t, memory(), 2, func(c *natsbus.Config) {
 			if c.Region == a {
-				c.Dial = cuttable(c.Dial, &cut)
+				c.Dial = partitionable(c.Dial, &partitioned)
 			}
 		}, ra, rb)
 		// Use a different node as the leader in each Region.
-		return bustest.Fixture{A: ra.buses[0], B: rb.buses[1], Cut: cut.Store}
+		return bustest.Fixture{A: ra.buses[0], B: rb.buses[1], Partition: partitioned.Store}
 	})
 }
 
-// cuttable wraps dial so that new dials and writes to existing connections fail while cut is true.
-func cuttable(dial func(context.Context, string, string) (net.Conn, error), cut *atomic.Bool) func(context.Context, string, string) (net.Conn, error) {
+// partitionable wraps dial so that new dials and writes to existing connections fail while partitioned is true.
+func partitionable(dial func(context.Context, string, string) (net.Conn, error), partitioned *atomic.Bool) func(context.Context, string, string) (net.Conn, error) {
 	return func(ctx context.Context, network, addr string) (net.Conn, error) {
-		if cut.Load() {
+		if partitioned.Load() {
 			return nil, errors.New("cut")
 		}
 		conn, err := dial(ctx, network, addr)
-		return &cutConn{Conn: conn, cut: cut}, err
+		return &partitionedConn{Conn: conn, partitioned: partitioned}, err
 	}
 }
 
-type cutConn struct {
+type partitionedConn struct {
 	net.Conn
-	cut *atomic.Bool
+	partitioned *atomic.Bool
 }
 
-func (c *cutConn) Write(p []byte) (int, error) {
-	if c.cut.Load() {
+func (c *partitionedConn) Write(p []byte) (int, error) {
+	if c.partitioned.Load() {
 		_ = c.Close()
 		return 0, errors.New("cut")
 	}
@@ -203,15 +203,15 @@ func TestSkipsNodesThatAreDown(t *testing.T) {
 // immediately after receiving a request from that peer.
 func TestIncomingRequestResetsBackoff(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var away atomic.Bool
-		a, b := pair(t, memory(), 1, func(c *natsbus.Config) { c.Dial = cuttable(c.Dial, &away) })
+		var down atomic.Bool
+		a, b := pair(t, memory(), 1, func(c *natsbus.Config) { c.Dial = partitionable(c.Dial, &down) })
 		bustest.Serve(t, a.buses[0], respondWith("east"))
 		bustest.Serve(t, b.buses[0], respondWith("west"))
-		away.Store(true)
+		down.Store(true)
 		if got, err := request(t, a.buses[0], west); !errors.Is(err, replication.ErrUnreachable) {
 			t.Fatalf("while the peer is unreachable: %q, %v", got, err)
 		}
-		away.Store(false)
+		down.Store(false)
 		if got, err := request(t, b.buses[0], east); err != nil || got != "east" {
 			t.Fatalf("first request from the peer: %q, %v", got, err)
 		}
@@ -225,19 +225,21 @@ func TestIncomingRequestResetsBackoff(t *testing.T) {
 // one.
 func TestPrecheckIgnoresBackoff(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var away atomic.Bool
-		a, b := pair(t, memory(), 1, func(c *natsbus.Config) { c.Dial = cuttable(c.Dial, &away) })
-		ask := func() ([]byte, error) { return a.buses[0].Request(t.Context(), west, replication.KindPre, []byte("x")) }
-		away.Store(true)
-		if _, err := ask(); !errors.Is(err, replication.ErrUnreachable) || errors.Is(err, replication.ErrNotReady) {
+		var down atomic.Bool
+		a, b := pair(t, memory(), 1, func(c *natsbus.Config) { c.Dial = partitionable(c.Dial, &down) })
+		request := func() ([]byte, error) {
+			return a.buses[0].Request(t.Context(), west, replication.KindPrecheck, []byte("x"))
+		}
+		down.Store(true)
+		if _, err := request(); !errors.Is(err, replication.ErrUnreachable) || errors.Is(err, replication.ErrNotReady) {
 			t.Errorf("while the peer is down: %v", err)
 		}
-		away.Store(false)
-		if _, err := ask(); !errors.Is(err, replication.ErrUnreachable) || !errors.Is(err, replication.ErrNotReady) {
+		down.Store(false)
+		if _, err := request(); !errors.Is(err, replication.ErrUnreachable) || !errors.Is(err, replication.ErrNotReady) {
 			t.Errorf("while the peer has no leader: %v", err)
 		}
 		bustest.Serve(t, b.buses[0], respondWith("west"))
-		if got, err := ask(); err != nil || string(got) != "west" {
+		if got, err := request(); err != nil || string(got) != "west" {
 			t.Errorf("once the peer has a leader: %q, %v", got, err)
 		}
 	})
@@ -252,7 +254,7 @@ func TestPrecheckPassesSilentNodes(t *testing.T) {
 		bustest.Serve(t, b.buses[2], respondWith("west"))
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		if got, err := a.buses[0].Request(ctx, west, replication.KindPre, []byte("x")); err != nil || string(got) != "west" {
+		if got, err := a.buses[0].Request(ctx, west, replication.KindPrecheck, []byte("x")); err != nil || string(got) != "west" {
 			t.Errorf("precheck past the silent nodes = %q, %v; want %q", got, err, "west")
 		}
 	})
@@ -262,22 +264,22 @@ func TestSetNodes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a, b := pair(t, memory(), 3, nil)
 		all := b.nodes()
-		asking := a.buses[0]
-		asking.SetNodes(west, all[:1])
+		sender := a.buses[0]
+		sender.SetNodes(west, all[:1])
 		bustest.Serve(t, b.buses[2], respondWith("from the third"))
-		if got, err := request(t, asking, west); !errors.Is(err, replication.ErrUnreachable) {
+		if got, err := request(t, sender, west); !errors.Is(err, replication.ErrUnreachable) {
 			t.Errorf("before adding the third node: %q, %v", got, err)
 		}
-		asking.SetNodes(west, all)
-		if got, err := request(t, asking, west); err != nil || got != "from the third" {
+		sender.SetNodes(west, all)
+		if got, err := request(t, sender, west); err != nil || got != "from the third" {
 			t.Errorf("after adding the third node: %q, %v", got, err)
 		}
-		asking.SetNodes(west, all[:2])
-		if got, err := request(t, asking, west); !errors.Is(err, replication.ErrUnreachable) {
+		sender.SetNodes(west, all[:2])
+		if got, err := request(t, sender, west); !errors.Is(err, replication.ErrUnreachable) {
 			t.Errorf("after removing the third node: %q, %v", got, err)
 		}
-		asking.SetNodes("ap-southeast-2", all) // an unknown Region is ignored
-		if _, err := request(t, asking, "ap-southeast-2"); !errors.Is(err, replication.ErrUnreachable) {
+		sender.SetNodes("ap-southeast-2", all) // an unknown Region is ignored
+		if _, err := request(t, sender, "ap-southeast-2"); !errors.Is(err, replication.ErrUnreachable) {
 			t.Errorf("a Region that is not in the cluster: %v", err)
 		}
 	})
@@ -353,11 +355,11 @@ func (c *lateConn) Write(p []byte) (int, error) {
 func TestLeaderSearchResumes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
-		var asked []string
+		var requested []string
 		a, b := pair(t, memory(), 3, func(c *natsbus.Config) {
 			c.Fate = func(node string) (bool, bool) {
-				asked = append(asked, node)
-				if len(asked) == 2 {
+				requested = append(requested, node)
+				if len(requested) == 2 {
 					cancel()
 				}
 				return false, false
@@ -370,8 +372,8 @@ func TestLeaderSearchResumes(t *testing.T) {
 		if got, err := request(t, a.buses[0], west); err != nil || got != "here" {
 			t.Errorf("response to the next request = %q, %v; want the leader's %q", got, err, "here")
 		}
-		if want := []string{"eu-west-1/1", "eu-west-1/2", "eu-west-1/2", "eu-west-1/3"}; !slices.Equal(asked, want) {
-			t.Errorf("asked %v, not %v", asked, want)
+		if want := []string{"eu-west-1/1", "eu-west-1/2", "eu-west-1/2", "eu-west-1/3"}; !slices.Equal(requested, want) {
+			t.Errorf("asked %v, not %v", requested, want)
 		}
 	})
 }
@@ -514,11 +516,11 @@ func TestServerSurvivesGarbage(t *testing.T) {
 // TestSetUsersDuringStartup reloads the configuration while the node's in-process connection may
 // still be authenticating. A reload closes such connections, and serving must still work.
 func TestSetUsersDuringStartup(t *testing.T) {
-	for turns := range 200 {
+	for yields := range 200 {
 		synctest.Test(t, func(t *testing.T) {
 			a := newRegion(t, east)
 			start(t, memory(), 1, nil, a)
-			for range turns % 20 {
+			for range yields % 20 {
 				runtime.Gosched()
 			}
 			if err := a.servers[0].SetUsers(nil); err != nil {

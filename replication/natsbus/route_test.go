@@ -23,10 +23,10 @@ func TestRemovingUnresponsiveNodeAbortsDial(t *testing.T) {
 			},
 		})
 		defer bus.Close()
-		asked := make(chan error)
+		requested := make(chan error)
 		go func() {
 			_, err := bus.Request(t.Context(), west, replication.Kind("record"), nil)
-			asked <- err
+			requested <- err
 		}()
 		synctest.Wait()
 		began := time.Now()
@@ -34,7 +34,7 @@ func TestRemovingUnresponsiveNodeAbortsDial(t *testing.T) {
 		if took := time.Since(began); took > 0 {
 			t.Errorf("removing the node took %v", took)
 		}
-		if err := <-asked; err == nil {
+		if err := <-requested; err == nil {
 			t.Error("request to a removed node succeeded")
 		}
 	})

@@ -168,7 +168,7 @@ func TestBlockedWriteStallsNothingElse(t *testing.T) {
 			<-sending
 			cancel()
 		}()
-		if _, err := a.buses[0].Request(ctx, west, replication.KindPre, nil); !errors.Is(err, replication.ErrNoResponse) {
+		if _, err := a.buses[0].Request(ctx, west, replication.KindPrecheck, nil); !errors.Is(err, replication.ErrNoResponse) {
 			t.Errorf("the precheck returned %v", err)
 		}
 	})

@@ -15,7 +15,7 @@ func TestRecoveredRegionDoesNotWaitForLaterPeer(t *testing.T) {
 	r.AddPeer("south")
 	wantUncompared := func(want ...string) {
 		t.Helper()
-		report := r.BeginBacklog(0)
+		report := r.StartBacklog(0)
 		r.FinishBacklog(&report)
 		if !slices.Equal(report.Uncompared, want) {
 			t.Errorf("in life %d, convergence waits for %v, want %v", r.life, report.Uncompared, want)

@@ -47,13 +47,13 @@ func (r *Relay) HandoffProgress(ref keyengine.Ref) int64 {
 type handoffAck struct {
 	attempt      uint32
 	sendProgress int64     // the link's, at that time
-	status       Confirmed // the report that the target will send; its SV is 0 if there is none
+	status       Confirmed // the report that the target will send; its StatusVersion is 0 if there is none
 }
 
 // hasStatus reports whether the primary, whose state is local, has received peer's status report want, or a later
 // one.
 func hasStatus(local *family.MemberState, peer string, want Confirmed) bool {
-	return want.SV == 0 || slices.ContainsFunc(local.View, func(s family.Status) bool {
-		return s.From == peer && s.Inc == want.Inc && s.SV >= want.SV
+	return want.StatusVersion == 0 || slices.ContainsFunc(local.View, func(s family.Status) bool {
+		return s.From == peer && s.Inc == want.Incarnation && s.SV >= want.StatusVersion
 	})
 }

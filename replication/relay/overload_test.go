@@ -60,7 +60,7 @@ func TestRetryJoinsPendingWrite(t *testing.T) {
 			events = append(events, Proposed{ID: p.ID, Outcome: Applied})
 		}
 	}
-	if want := map[uint64]Code{1: OK, 2: Later, 3: OK}; writes != 2 || !maps.Equal(codes, want) {
+	if want := map[uint64]Code{1: OK, 2: Retry, 3: OK}; writes != 2 || !maps.Equal(codes, want) {
 		t.Errorf("%d log writes and the responses %v, want the 2 writes of a new replica and %v", writes, codes, want)
 	}
 }
@@ -93,7 +93,7 @@ func TestHandoffProgress(t *testing.T) {
 	}
 	ack := func(m *Message) *Answer { // announces the next status report
 		replica := c.regions["west"].families[m.Ref]
-		return &Answer{From: "west", To: "east", Life: 1, ID: m.ID, Inc: replica.Inc, SV: replica.SV + 1}
+		return &Answer{From: "west", To: "east", Life: 1, ID: m.ID, Incarnation: replica.Inc, StatusVersion: replica.SV + 1}
 	}
 	fromWest := &Message{From: "west", To: "east", Life: 1, Ref: other, Body: c.regions["west"].relay.recordBody(c.regions["west"].families[other], nil)}
 	move := func(keys ...keyengine.Ref) {
@@ -123,7 +123,7 @@ func TestHandoffProgress(t *testing.T) {
 
 	first := sent[len(sent)-1]
 	withoutReport := ack(first)
-	withoutReport.SV = 0
+	withoutReport.StatusVersion = 0
 	step(8, withoutReport)
 	step(9, ack(sent[len(sent)-1]), fromWest)
 	want("backlog behind the handoff", first.Ref, 8)
@@ -195,7 +195,7 @@ func TestFencedRegionLosesItsKeys(t *testing.T) {
 		c.elect("west")
 		c.run(10 * time.Second)
 	}
-	backlog := east.relay.BeginBacklog(0)
+	backlog := east.relay.StartBacklog(0)
 	east.relay.FinishBacklog(&backlog)
 	if len(backlog.Pending) > 0 || backlog.Links[1].PendingKeys > 0 {
 		t.Errorf("replication is still pending: %+v", backlog)

@@ -21,10 +21,10 @@ func nodeIsBlackBox(t *Tree) []string {
 	var violations []string
 	for _, p := range t.Packages {
 		for path, at := range p.Imports() {
-			if path == module+"/region/node" && !slices.Contains(nodeImporters, p.Folder) {
+			if path == module+"/region/node" && !slices.Contains(nodeImporters, p.Dir) {
 				violations = append(violations, fmt.Sprintf(
 					"%s: %s imports region/node; use region/adminapi, because only these packages run a node: %s",
-					at, p.Folder, strings.Join(nodeImporters, ", "),
+					at, p.Dir, strings.Join(nodeImporters, ", "),
 				))
 			}
 		}

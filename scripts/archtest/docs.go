@@ -31,7 +31,7 @@ func packagesAreDocumented(t *Tree) []string {
 		}
 		if !documented && !onlyTests {
 			violations = append(violations,
-				fmt.Sprintf("%s: no package comment: describe the package's purpose, guarantees and usage", p.Folder))
+				fmt.Sprintf("%s: no package comment: describe the package's purpose, guarantees and usage", p.Dir))
 		}
 	}
 	return violations

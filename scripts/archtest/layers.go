@@ -28,14 +28,14 @@ func layers() []string {
 func importsGoDown(t *Tree) []string {
 	var violations []string
 	for _, p := range t.Packages {
-		fromLayer := slices.Index(layers(), dirPrefix(p.Folder, 1))
+		fromLayer := slices.Index(layers(), dirPrefix(p.Dir, 1))
 		for path, at := range p.Imports() {
 			dir, ours := strings.CutPrefix(path, module+"/")
 			toLayer := slices.Index(layers(), dirPrefix(dir, 1))
 			if ours && fromLayer >= 0 && toLayer < fromLayer {
 				violations = append(violations, fmt.Sprintf(
 					"%s: %s imports %s: a package may import only its own or a lower layer (%s)",
-					at, p.Folder, dir, strings.Join(layers(), " → "),
+					at, p.Dir, dir, strings.Join(layers(), " → "),
 				))
 			}
 		}
@@ -53,7 +53,7 @@ func siblingsAreAcyclic(t *Tree) []string {
 			if !ours || p.isTestHelper() {
 				continue
 			}
-			from, to := siblings(p.Folder, dir)
+			from, to := siblings(p.Dir, dir)
 			if uses[from] == nil {
 				uses[from] = map[string]string{}
 			}

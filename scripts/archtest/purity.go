@@ -53,14 +53,14 @@ func isEngine(dir string) bool {
 func enginePackages(t *Tree) []*Package {
 	var engine []*Package
 	for _, p := range t.Packages {
-		if isEngine(p.Folder) && !p.isTestHelper() {
+		if isEngine(p.Dir) && !p.isTestHelper() {
 			engine = append(engine, p)
 		}
 	}
 	for i := 0; i < len(engine); i++ {
 		imported := maps.Collect(engine[i].Imports())
 		for _, p := range t.Packages {
-			if imported[module+"/"+p.Folder] != "" && !slices.Contains(engine, p) {
+			if imported[module+"/"+p.Dir] != "" && !slices.Contains(engine, p) {
 				engine = append(engine, p)
 			}
 		}

@@ -23,7 +23,7 @@ type Tree struct {
 
 // Package holds the Go files of one directory.
 type Package struct {
-	Folder  string // slash-separated directory, relative to the root
+	Dir     string // slash-separated directory, relative to the root
 	Sources []*Source
 }
 
@@ -52,7 +52,7 @@ func Load(fsys fs.FS, files []string) (*Tree, error) {
 		}
 		dir := path.Dir(name)
 		if byDir[dir] == nil {
-			byDir[dir] = &Package{Folder: dir}
+			byDir[dir] = &Package{Dir: dir}
 			t.Packages = append(t.Packages, byDir[dir])
 		}
 		byDir[dir].Sources = append(byDir[dir].Sources, source)
@@ -112,7 +112,7 @@ func (s *Source) imports() iter.Seq2[string, string] {
 
 // isTestHelper reports whether the package only supports tests, judging by a name that ends in
 // "test".
-func (p *Package) isTestHelper() bool { return strings.HasSuffix(p.Folder, "test") }
+func (p *Package) isTestHelper() bool { return strings.HasSuffix(p.Dir, "test") }
 
 // Imports yields each import path of the package's non-test files with its position.
 func (p *Package) Imports() iter.Seq2[string, string] {

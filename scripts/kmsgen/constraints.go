@@ -36,8 +36,8 @@ func (g *generator) constraints(out *bytes.Buffer) error {
 			fmt.Fprintf(out, "source: %q, pattern: regexp.MustCompile(%q), ", pattern, expression)
 		}
 		writeStrings(out, "enum", inMessageOrder(s.Enum))
-		writeStrings(out, "listed", observed[name].listed) // shown in error messages instead of enum
-		writeStrings(out, "also", observed[name].also)     // accepted in addition to enum
+		writeStrings(out, "shownEnum", observed[name].shownEnum)
+		writeStrings(out, "alsoValid", observed[name].alsoValid)
 		if s.Sensitive {
 			fmt.Fprintf(out, "secret: true, ")
 		}
@@ -59,13 +59,13 @@ func (g *generator) constrained(name string) bool {
 
 // observed records, by shape, where AWS's actual validation differs from its service model.
 var observed = map[string]struct {
-	pattern string   // pattern that AWS enforces but the model omits
-	listed  []string // values that AWS's error message lists instead of the valid ones
-	also    []string // values outside the enum that pass AWS's validation
+	pattern   string   // pattern that AWS enforces but the model omits
+	shownEnum []string // values that AWS's error message lists instead of the valid ones
+	alsoValid []string // values outside the enum that pass AWS's validation
 }{
 	"KeyIdType":            {pattern: `^\p{ASCII}+$`},
-	"SigningAlgorithmSpec": {also: []string{"SYMMETRIC_DEFAULT"}},
-	"DataKeySpec":          {listed: keySpecs}, // AWS's error lists the KMS key specs, although none is valid here
+	"SigningAlgorithmSpec": {alsoValid: []string{"SYMMETRIC_DEFAULT"}},
+	"DataKeySpec":          {shownEnum: keySpecs}, // AWS's error lists the KMS key specs, although none is valid here
 }
 
 // keySpecs lists the KMS key specs in the order of AWS's validation errors.

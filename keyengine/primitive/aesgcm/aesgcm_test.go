@@ -21,8 +21,8 @@ const golden = "4d4b01010019df6690e52431323334616263642d313261622d333463642d3536
 	"6465666768696a6b6c6d6e6f70717273" + "7475767778797a7b7c7d7e7f" + // salt, IV
 	"78d91409282c9a5cd8c2517ee0e6" + "3fddb12fe9631b9197634f8997674e40" // ciphertext, tag
 
-func sequence(from, n int) []byte {
-	b := make([]byte, n)
+func byteRange(from, to int) []byte {
+	b := make([]byte, to-from)
 	for i := range b {
 		b[i] = byte(from + i)
 	}
@@ -30,16 +30,16 @@ func sequence(from, n int) []byte {
 }
 
 func TestGolden(t *testing.T) {
-	enc, err := aesgcm.Provider{}.Encrypter(primitive.NewMaterial(sequence(0, 32)))
+	enc, err := aesgcm.Provider{}.Encrypter(primitive.NewMaterial(byteRange(0, 32)))
 	if err != nil {
 		t.Fatal(err)
 	}
 	key := ciphertext.Key{
 		Account: "111122223333", KeyID: "1234abcd-12ab-34cd-56ef-1234567890ab",
-		Material: [32]byte(sequence(0x40, 32)),
+		Material: [32]byte(byteRange(0x40, 0x60)),
 	}
 	context := map[string]string{"stage": "prod", "purpose": "test"}
-	blob, err := enc.Seal(bytes.NewReader(sequence(100, 28)), key, context, []byte("attack at dawn"))
+	blob, err := enc.Seal(bytes.NewReader(byteRange(100, 128)), key, context, []byte("attack at dawn"))
 	if got := hex.EncodeToString(blob); err != nil || got != golden {
 		t.Errorf("Seal = %s, %v; want %s", got, err, golden)
 	}

@@ -101,11 +101,11 @@ func TestNISTEncapsulation(t *testing.T) {
 			expected := want.TestGroups[g].Tests[i]
 			var secret []byte
 			if group.TestType == "AFT" {
-				ciphertext, made, err := scheme.EncapsulateDeterministically(must(t, scheme.UnmarshalBinaryPublicKey, []byte(c.Ek)), c.M)
+				ciphertext, encapsulated, err := scheme.EncapsulateDeterministically(must(t, scheme.UnmarshalBinaryPublicKey, []byte(c.Ek)), c.M)
 				if err != nil || !bytes.Equal(ciphertext, expected.C) {
 					t.Errorf("%s, case %d: ciphertext mismatch: %v", group.ParameterSet, c.TcID, err)
 				}
-				secret = made
+				secret = encapsulated
 			} else {
 				opened, err := scheme.Decapsulate(must(t, scheme.UnmarshalBinaryPrivateKey, []byte(group.Dk)), c.C)
 				if err != nil {

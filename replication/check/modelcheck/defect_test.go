@@ -53,8 +53,8 @@ func rotationIsNeverSent(at regions) {
 	at[0].call(one("A rotate")).to.outboxes[outboxKey{1, at[1]}] = nil
 }
 
-// timerNeverSettles makes a disabled key in A alternate between two states forever.
-func timerNeverSettles(at regions) {
+// timerNeverConverges makes a disabled key in A alternate between two states forever.
+func timerNeverConverges(at regions) {
 	disabled := at[0].call(one("A disable")).to
 	scheduled := disabled.call(one("A schedule")).to
 	disabled.timers[finishReplica] = &transition{to: scheduled}
@@ -85,8 +85,8 @@ func TestViolationsAreReported(t *testing.T) {
 			"liveness", rotationIsNeverSent, twoMembers, "B disable; A rotate",
 			`SharedPropertiesConverge: B: .*, after:\n  A: RotateKeyOnDemand → ok` + dropped,
 		},
-		{"livelock", timerNeverSettles, twoMembers, "A disable", `Livelock: .*, after:\n  A: DisableKey → ok` + dropped},
-		{"livelock in the setup", timerNeverSettles, twoMembers + "; A disable", "B disable", `Livelock: .*, after:`},
+		{"livelock", timerNeverConverges, twoMembers, "A disable", `Livelock: .*, after:\n  A: DisableKey → ok` + dropped},
+		{"livelock in the setup", timerNeverConverges, twoMembers + "; A disable", "B disable", `Livelock: .*, after:`},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			m := newModel(SuiteRegions()[:2])

@@ -23,11 +23,13 @@ const (
 
 // outage lists the steps that cannot happen, by the index of each Region. The zero value blocks none.
 type outage struct {
-	down [MaxRegions]bool
-	cut  [MaxRegions][MaxRegions]bool // by sender and receiver
+	down        [MaxRegions]bool
+	partitioned [MaxRegions][MaxRegions]bool // by sender and receiver
 }
 
-func (o outage) blocks(from, to int) bool { return o.down[from] || o.down[to] || o.cut[from][to] }
+func (o outage) blocks(from, to int) bool {
+	return o.down[from] || o.down[to] || o.partitioned[from][to]
+}
 
 // outage returns what f blocks among the named Regions. f may be nil.
 func (f *Fault) outage(names []string) (o outage) {
@@ -37,7 +39,7 @@ func (f *Fault) outage(names []string) (o outage) {
 	for i, a := range names {
 		o.down[i] = slices.Contains(f.Stopped, a)
 		for j, b := range names {
-			o.cut[i][j] = slices.Contains(f.Cut, [2]string{a, b}) || slices.Contains(f.Cut, [2]string{b, a})
+			o.partitioned[i][j] = slices.Contains(f.Cut, [2]string{a, b}) || slices.Contains(f.Cut, [2]string{b, a})
 		}
 	}
 	return o
@@ -54,15 +56,15 @@ func (f *Fault) endStep() string {
 	return "heal"
 }
 
-// restState is a state in which the Regions stay for as long as the fault lasts.
-type restState struct {
+// stableState is a state in which the Regions stay for as long as the fault lasts.
+type stableState struct {
 	state    *state
 	outcomes []*Outcome // those that clients can see in it
 	healed   [][]Key    // the results of the fault's end; set by findHealed
 }
 
-// recordRest records the outcomes of s, which was reached by last, if the fault can keep the Regions in it.
-func (x *search) recordRest(s *state, last edge) {
+// recordStable records the outcomes of s, which was reached by last, if the fault can keep the Regions in it.
+func (x *search) recordStable(s *state, last edge) {
 	for i, c := range x.Calls {
 		if !s.calls[i].done() && !x.Fault.Stops(c.Region) {
 			return
@@ -71,10 +73,10 @@ func (x *search) recordRest(s *state, last edge) {
 	if x.nextStep(&s.regions, x.outage) != nil {
 		return
 	}
-	rest := x.rests[s.regions]
+	rest := x.stable[s.regions]
 	if rest == nil {
-		rest = &restState{state: s}
-		x.rests[s.regions] = rest
+		rest = &stableState{state: s}
+		x.stable[s.regions] = rest
 	}
 
 	for _, seen := range x.clientResults(s.calls) {
@@ -110,7 +112,7 @@ func (x *search) clientResults(calls [MaxCalls]progress) [][MaxCalls]progress {
 // faultPath returns the path that ends with last, followed by the beginning of the fault. calls has the progress of
 // the calls at that point, and seen their responses at the clients.
 func (x *search) faultPath(last edge, calls, seen [MaxCalls]progress) []edge {
-	path := append(x.path(last), edge{fault: true})
+	path := append(x.path(last), edge{startsFault: true})
 	for i := range x.Calls {
 		c := &x.Calls[i]
 		switch {
@@ -161,13 +163,13 @@ func (x *search) findHealed() {
 			}
 			visited[at] = true
 			queue = append(queue, x.sources[at]...)
-			if rest := x.rests[at]; rest != nil {
+			if rest := x.stable[at]; rest != nil {
 				rest.healed = append(rest.healed, keys)
 			}
 		}
 	}
 
-	for _, rest := range x.rests {
+	for _, rest := range x.stable {
 		for _, o := range rest.outcomes {
 			o.Healed = append(o.Healed, rest.healed...)
 		}

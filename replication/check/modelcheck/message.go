@@ -19,7 +19,7 @@ type message struct {
 
 // message interns a request or, if response is not nil, that response to it.
 func (m *model) message(request relay.Message, response *relay.Answer) *message {
-	request.ID, request.Patience = 0, 0
+	request.ID, request.Timeout = 0, 0
 	body := canonical.Marshal(request.Body)
 	id := fmt.Sprintf("%s %s %d %t %T %s",
 		request.From, request.To, request.Life, request.Announcement, request.Body, body)
@@ -96,7 +96,7 @@ func (r *region) drainRelay(peer int, events []relay.Event) (all []*message) {
 	peerName := r.model.names[peer]
 	state := relayState{r}
 	leader := r.newRelay(peer, state)
-	wasRestored := r.life > 1 // a Region's life starts at 1, and increases at each restore from a backup
+	wasRestored := r.life > 1
 	for len(events) > 0 {
 		work := leader.Step(relayTime, events...)
 		events = nil
@@ -111,7 +111,7 @@ func (r *region) drainRelay(peer int, events []relay.Event) (all []*message) {
 					From: peerName, ID: m.ID, Life: state.Life(peerName), Probe: relay.Probe{Level: r.view.Level()},
 				})
 			case relay.Compare: // outbox models anti-entropy
-			case relay.Question: // a recovery query, which needs the real response of the peer
+			case relay.RecoveryQuery: // a recovery query, which needs the real response of the peer
 				all = append(all, r.model.request(*m))
 			default: // an update
 				all = append(all, r.model.updateVariants(*m)...)
@@ -158,7 +158,7 @@ func (r *region) deny(m *message) *transition {
 	if !ok || m.response != nil {
 		return nil
 	}
-	if _, asked := replication.ConsentNeeded(r.name(), r.key, &record.Record); !asked {
+	if _, needed := replication.ConsentNeeded(r.name(), r.key, &record.Record); !needed {
 		return nil
 	}
 	if r.denials[m] == nil {
@@ -180,7 +180,7 @@ func (r *region) receive(m *message, state relay.State) *transition {
 	// that filter. Check that by also proposing the record directly.
 	if record, ok := m.request.Body.(*family.ReceiveRecord); ok && m.response == nil {
 		sender := keyengine.Sender{Region: m.request.From, Life: m.request.Life}
-		if t := r.propose(&relay.Proposal{Command: *record, By: sender}); t.to != nil {
+		if t := r.propose(&relay.Proposal{Command: *record, Sender: sender}); t.to != nil {
 			return t
 		}
 	}
@@ -241,14 +241,14 @@ func (r *region) responses(m *message, a *relay.Answer) (all []*message) {
 		all = append(all, r.model.request(record))
 		a.Record = nil
 	}
-	a.Inc, a.SV = family.Version{}, 0 // they affect only time limits, and would multiply messages
+	a.Incarnation, a.StatusVersion = family.Version{}, 0 // they affect only time limits, and would multiply messages
 	return append(all, r.model.message(m.request, a))
 }
 
 // isQuery reports whether m is a restored Region's query for a peer's key state, or the response to
 // one.
 func (m *message) isQuery() bool {
-	_, ok := m.request.Body.(relay.Question)
+	_, ok := m.request.Body.(relay.RecoveryQuery)
 	return ok
 }
 

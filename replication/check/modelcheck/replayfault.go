@@ -26,7 +26,7 @@ func (x *search) replayFault(p *replay) *replay {
 	}
 	next := p.next(costStep)
 	next.faulted = true
-	next.edges = []edge{{fault: true}}
+	next.edges = []edge{{startsFault: true}}
 	next.trace = x.describe(next.edges[0])
 	next.emit("%s", x.Fault.Step)
 	return next
@@ -68,8 +68,8 @@ func (x *search) awaitDeliveries(p *replay) {
 	p.lines = slices.Compact(p.lines)
 }
 
-// restLines returns the scenario lines that check outcome o, and then end the fault. at has the Regions' state in o.
-func (x *search) restLines(o *Outcome, at regions) []string {
+// stableLines returns the scenario lines that check outcome o, and then end the fault. at has the Regions' state in o.
+func (x *search) stableLines(o *Outcome, at regions) []string {
 	lines := []string{"# The Regions stay like this while the fault lasts."}
 	lines = append(lines, waitLines(o.Keys, antiEntropyWait)...)
 	for _, v := range o.Views {
@@ -99,7 +99,7 @@ func (x *search) restLines(o *Outcome, at regions) []string {
 	// Check the result only if it depends on no timer.
 	converged := &replay{replayKey: replayKey{regions: at}}
 	x.deliverAll(converged)
-	healed := x.rests[at].healed
+	healed := x.stable[at].healed
 	if len(healed) == 1 && slices.Equal(healed[0], x.keys(&converged.regions)) {
 		lines = append(lines, waitLines(healed[0], "")...)
 	}

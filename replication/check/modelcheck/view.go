@@ -39,7 +39,7 @@ var uses = map[string][]string{
 // probes lists the other operations that a View reports.
 var probes = []struct {
 	operation string
-	word      string // in View.Summary
+	label     string // in View.Summary
 	usual     bool   // an enabled primary accepts it
 }{
 	{Enable, "enable", false},
@@ -191,13 +191,13 @@ func (v *View) summarize(uses []string) string {
 	for _, p := range probes {
 		switch {
 		case slices.Contains(v.Accepts, p.operation):
-			listed = append(listed, p.word)
+			listed = append(listed, p.label)
 		case !p.usual:
 		case slices.Contains(v.Ignores, p.operation):
-			listed = append(listed, "("+p.word+")")
-			exceptions = append(exceptions, "("+p.word+")")
+			listed = append(listed, "("+p.label+")")
+			exceptions = append(exceptions, "("+p.label+")")
 		default:
-			exceptions = append(exceptions, p.word)
+			exceptions = append(exceptions, p.label)
 		}
 	}
 	switch len(exceptions) {

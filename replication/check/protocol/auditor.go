@@ -48,20 +48,20 @@ type Report struct {
 
 // region tracks the Auditor's progress through one Region's event log.
 type region struct {
-	name      string
-	seq       uint64
-	at        int64
-	truncated bool   // the Region has lost part of its log, as in a restore
-	began     uint64 // Auditor.serial at the latest Begin
-	known     uint64 // Auditor.serial at the start of the last complete read
+	name              string
+	seq               uint64
+	at                int64
+	truncated         bool   // the Region has lost part of its log, as in a restore
+	passStart         uint64 // Auditor.serial at the latest StartPass
+	completePassStart uint64 // Auditor.serial at the start of the last complete read
 
-	namesakes map[keyengine.Ref]string // familyID.namesake of the Region's keys that have one
+	creators map[keyengine.Ref]string // familyID.creator of the Region's keys that have one
 }
 
 func (a *Auditor) region(name string) *region {
 	r := a.regions[name]
 	if r == nil {
-		r = &region{name: name, namesakes: map[keyengine.Ref]string{}}
+		r = &region{name: name, creators: map[keyengine.Ref]string{}}
 		a.regions[name] = r
 	}
 	return r
@@ -70,23 +70,22 @@ func (a *Auditor) region(name string) *region {
 // Next returns the sequence number of the next log record to read from the named Region.
 func (a *Auditor) Next(name string) uint64 { return a.region(name).seq + 1 }
 
-// Begin marks the start of a pass over the named Region's log. Call End when the pass reaches the
+// Begin marks the start of a pass over the named Region's log. Call EndPass when the pass reaches the
 // end of the log.
-func (a *Auditor) Begin(name string) { a.region(name).began = a.serial }
+func (a *Auditor) Begin(name string) { a.region(name).passStart = a.serial }
 
-// End records that the Region's log has been read at least to where it ended at Begin, and checks
+// End records that the Region's log has been read at least to where it ended at StartPass, and checks
 // the other Regions' events that were waiting for that log.
 func (a *Auditor) End(name string) {
 	r := a.region(name)
-	r.known = r.began
+	r.completePassStart = r.passStart
 	for k := range a.waiting {
 		a.advance(k)
 	}
 }
 
-// Restart discards all state except the findings. Call it when a Region starts a new life (recovery
-// epoch), since log records already read may no longer exist, and then reread every log from the
-// start.
+// Restart discards all state except the findings. Call it when a Region starts a new life, since log records
+// already read may no longer exist, and then reread every log from the start.
 func (a *Auditor) Restart() {
 	findings := a.findings
 	*a = *New()

@@ -6,9 +6,9 @@
 // Regions:
 //
 //	a := protocol.New()
-//	a.Begin("us-east-1") // before reading new log records
+//	a.StartPass("us-east-1") // before reading new log records
 //	err := a.AddRecord("us-east-1", seq, record)
-//	a.End("us-east-1")   // on reaching the end of the log
+//	a.EndPass("us-east-1") // on reaching the end of the log
 //	report := a.Report()
 //
 // The logs share no clock, so the Auditor merges them in causal order: a decision triggered by a

@@ -33,7 +33,7 @@ type decision struct {
 	seq       uint64
 	operation string
 	events    []family.Event
-	restored  bool // the Region started a new recovery epoch
+	restored  bool // the Region started a new life
 	peers     []string
 	alone     bool
 }
@@ -101,7 +101,7 @@ func (a *Auditor) advance(k *keyAudit) {
 func (a *Auditor) waitsFor(k *keyAudit, d *decision) string {
 	for _, e := range d.events {
 		by := k.checker.unseenSender(e)
-		if r := a.regions[by]; by != "" && (r == nil || r.known < d.serial || k.queue(by).hasCause(e)) {
+		if r := a.regions[by]; by != "" && (r == nil || r.completePassStart < d.serial || k.queue(by).hasCause(e)) {
 			return by
 		}
 	}

@@ -34,7 +34,7 @@ func (w *simulation) importOf(id family.MaterialID) family.Import {
 	m := family.Import{ID: id}
 	if w.rng.IntN(4) == 0 {
 		m.Expires, m.ValidTo = true, w.now+int64(1+w.rng.IntN(40))*tickMillis
-		m.Lazy = w.materials%4 > 0 // otherwise as imported by an older release
+		m.Lazy = w.materialCount%4 > 0 // otherwise as imported by an older release
 	}
 	return m
 }

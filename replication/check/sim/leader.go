@@ -75,7 +75,7 @@ func (l *leader) Obligations(to string) iter.Seq[keyengine.Ref] {
 	}
 }
 
-// Life returns the recovery epoch recorded for a Region. It implements relay.State.
+// Life returns the life recorded for a Region. It implements relay.State.
 func (l *leader) Life(of string) uint64 {
 	if q := indexOf(of); q != l.r {
 		return l.seen[q]
@@ -83,7 +83,7 @@ func (l *leader) Life(of string) uint64 {
 	return l.life
 }
 
-// Lives returns the recovery epoch recorded for each peer Region. It implements relay.State.
+// Lives returns the life recorded for each peer Region. It implements relay.State.
 func (l *leader) Lives() (lives []family.Life) {
 	for q, life := range l.seen {
 		if q != l.r {

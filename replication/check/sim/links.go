@@ -10,19 +10,19 @@ func inBroker(p packet) bool { return p.localLeader == nil }
 
 // A linkChange partitions or heals one direction of a link between Regions.
 type linkChange struct {
-	from, to int
-	cut      bool
+	from, to    int
+	partitioned bool
 }
 
 // stepLinks applies the next queued link partition or heal, with probability 1/3.
 func (w *simulation) stepLinks() {
-	if len(w.links) == 0 || w.rng.IntN(3) > 0 {
+	if len(w.linkChanges) == 0 || w.rng.IntN(3) > 0 {
 		return
 	}
-	c := w.links[0]
-	w.links = w.links[1:]
-	w.cut[c.from][c.to] = c.cut
-	w.tracef("link %s to %s cut: %v", regionNames[c.from], regionNames[c.to], c.cut)
+	c := w.linkChanges[0]
+	w.linkChanges = w.linkChanges[1:]
+	w.partitioned[c.from][c.to] = c.partitioned
+	w.tracef("link %s to %s cut: %v", regionNames[c.from], regionNames[c.to], c.partitioned)
 }
 
 // injectRareFault wipes, snapshots or rolls back the message broker, or starts a sequence of link
@@ -30,24 +30,24 @@ func (w *simulation) stepLinks() {
 func (w *simulation) injectRareFault() {
 	switch w.rng.IntN(5) {
 	case 0:
-		w.net.removeIf(inBroker)
+		w.packets.removeIf(inBroker)
 		w.count("fault: broker wiped")
 		w.tracef("the broker loses all messages")
 	case 1:
-		w.swizzle(w.rng.IntN(regionCount))
+		w.partitionInSteps(w.rng.IntN(regionCount))
 	case 2:
 		w.flap(w.rng.IntN(regionCount), w.rng.IntN(regionCount))
 	case 3:
-		w.brokerSnapshot = append(w.brokerSnapshot[:0], w.net...)
+		w.brokerSnapshot = append(w.brokerSnapshot[:0], w.packets...)
 		w.brokerSnapshot = slices.DeleteFunc(w.brokerSnapshot, func(p packet) bool { return !inBroker(p) })
 	default:
 		w.rollBack()
 	}
 }
 
-// swizzle queues partitions of each direction of Region r's links in random order, followed by
+// partitionInSteps queues partitions of each direction of Region r's links in random order, followed by
 // heals in a different order.
-func (w *simulation) swizzle(r int) {
+func (w *simulation) partitionInSteps(r int) {
 	w.count("fault: swizzled links")
 	var ways []linkChange
 	for q := range regionCount {
@@ -55,11 +55,11 @@ func (w *simulation) swizzle(r int) {
 			ways = append(ways, linkChange{r, q, true}, linkChange{q, r, true})
 		}
 	}
-	for _, cut := range []bool{true, false} {
+	for _, partitioned := range []bool{true, false} {
 		w.rng.Shuffle(len(ways), func(i, j int) { ways[i], ways[j] = ways[j], ways[i] })
 		for _, c := range ways {
-			c.cut = cut
-			w.links = append(w.links, c)
+			c.partitioned = partitioned
+			w.linkChanges = append(w.linkChanges, c)
 		}
 	}
 }
@@ -68,7 +68,7 @@ func (w *simulation) swizzle(r int) {
 func (w *simulation) flap(from, to int) {
 	w.count("fault: flapping link")
 	for i := range 8 {
-		w.links = append(w.links, linkChange{from, to, i%2 == 0})
+		w.linkChanges = append(w.linkChanges, linkChange{from, to, i%2 == 0})
 	}
 }
 
@@ -78,9 +78,9 @@ func (w *simulation) rollBack() {
 	if len(w.brokerSnapshot) == 0 {
 		return
 	}
-	w.net.removeIf(inBroker)
+	w.packets.removeIf(inBroker)
 	for _, p := range w.brokerSnapshot {
-		w.net.push(p)
+		w.packets.push(p)
 	}
 	w.count("fault: broker rolled back")
 	w.tracef("the broker rolls back to a snapshot of %d messages", len(w.brokerSnapshot))

@@ -103,8 +103,7 @@ func (m *mirror) Decided(region string, at int64, keyID string, c family.Command
 	m.randomLocalChange(at)
 }
 
-// sender returns a message sender for the named Region, with the maximum recovery epoch so that it
-// is never stale.
+// sender returns a message sender for the named Region, with the maximum life so that it is never stale.
 func sender(name string) keyengine.Sender {
 	return keyengine.Sender{Region: name, Life: math.MaxUint64}
 }
@@ -115,13 +114,13 @@ func (m *mirror) message(ref keyengine.Ref, c family.Command) (keyengine.Command
 	switch c := c.(type) {
 	case family.ReceiveRecord:
 		c = realOf(c)
-		return keyengine.ReceiveRecord{Record: c.Record, Certificates: c.Certificates, Carried: wrapped(c.Carried), Refuse: c.Refuse, By: sender(c.From)}, true
+		return keyengine.ReceiveRecord{Record: c.Record, Certificates: c.Certificates, Carried: wrapped(c.Carried), RejectReason: c.RejectReason, Sender: sender(c.From)}, true
 	case family.ReceiveStatus:
 		c = realOf(c)
 		return keyengine.ReceiveStatus{Ref: ref, Status: c.Status, Carried: wrapped(c.Carried)}, true
 	case family.FinishCreate:
 		c = realOf(c)
-		return keyengine.FinishCreate{Ref: ref, Of: c.Of, Materials: wrapped(c.Materials), By: sender(c.From)}, true
+		return keyengine.FinishCreate{Ref: ref, Version: c.Version, Materials: wrapped(c.Materials), Sender: sender(c.From)}, true
 	}
 	return nil, false
 }

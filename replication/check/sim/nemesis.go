@@ -35,9 +35,9 @@ func (w *simulation) randomStep() {
 		w.splitBrain(w.rng.IntN(keyCount))
 	case x < 97:
 		from, to := w.rng.IntN(regionCount), w.rng.IntN(regionCount)
-		w.cut[from][to] = !w.cut[from][to] // partition or heal one direction of a link
+		w.partitioned[from][to] = !w.partitioned[from][to] // partition or heal one direction of a link
 		w.count("fault: one-way cut")
-		w.tracef("link %s to %s cut: %v", regionNames[from], regionNames[to], w.cut[from][to])
+		w.tracef("link %s to %s cut: %v", regionNames[from], regionNames[to], w.partitioned[from][to])
 	case x < 98:
 		w.injectRareFault()
 	default:
@@ -102,9 +102,9 @@ func (w *simulation) heal() {
 			w.elect(r)
 		}
 	}
-	w.cut, w.links = [regionCount][regionCount]bool{}, w.links[:0]
-	if w.paused != w.cut {
-		w.paused = w.cut
+	w.partitioned, w.linkChanges = [regionCount][regionCount]bool{}, w.linkChanges[:0]
+	if w.paused != w.partitioned {
+		w.paused = w.partitioned
 		w.notifySettingsChanged()
 	}
 	w.tracef("all Regions and links are up")
@@ -159,7 +159,7 @@ func (w *simulation) command(r int) {
 		w.submit(r, k, "UpdatePrimary", family.UpdatePrimary{To: to})
 	case x < 11:
 		// The rotation takes zero, two or four ticks, in turn: w.materials counts the materials generated.
-		duration := int64(w.materials%3) * 2 * tickMillis
+		duration := int64(w.materialCount%3) * 2 * tickMillis
 		w.submit(r, k, "Rotate", family.Rotate{Material: w.newMaterial(k), Type: family.OnDemand, Duration: duration})
 	case x < 12:
 		w.setRotation(r, k)
@@ -203,7 +203,7 @@ func (w *simulation) splitBrain(k int) {
 		if r == other || !w.regions[r].up || !w.regions[other].up || !w.isPrimary(r, k) {
 			continue
 		}
-		w.cut[r][other], w.cut[other][r] = true, true
+		w.partitioned[r][other], w.partitioned[other][r] = true, true
 		w.count("fault: misjudgement")
 		w.tracef("operators declare %s and %s lost to each other", regionNames[r], regionNames[other])
 		w.submit(r, k, "FenceLost", family.FenceLost{Region: regionNames[other]})

@@ -23,9 +23,9 @@ type packet struct {
 
 // post schedules delivery of p after the given delay.
 func (w *simulation) post(p packet, after time.Duration) {
-	w.posted++
-	p.at, p.number = w.clock+after, w.posted
-	w.net.push(p)
+	w.packetCount++
+	p.at, p.number = w.clock+after, w.packetCount
+	w.packets.push(p)
 }
 
 // send transmits a message or response over the simulated network, which may drop, delay or
@@ -80,9 +80,9 @@ func (w *simulation) runFor(d time.Duration) {
 func (w *simulation) next(end time.Duration) bool {
 	earliest := end
 	var waking *leader // the leader whose timer comes first, if before any packet
-	packetDue := len(w.net) > 0 && w.net[0].at < end
+	packetDue := len(w.packets) > 0 && w.packets[0].at < end
 	if packetDue {
-		earliest = w.net[0].at
+		earliest = w.packets[0].at
 	}
 	timersEnabled := !w.options.noAntiEntropy // tests disable them as a deliberate bug
 	for r := range w.regions {
@@ -100,7 +100,7 @@ func (w *simulation) next(end time.Duration) bool {
 	if !packetDue {
 		return false
 	}
-	p := w.net.pop()
+	p := w.packets.pop()
 	w.deliver(&p)
 	return true
 }
@@ -125,7 +125,7 @@ func (w *simulation) deliver(p *packet) {
 	if deposed != nil && w.rng.IntN(2) == 0 { // messages may still reach a deposed leader
 		l = deposed
 	}
-	if l == nil || w.cut[p.from][p.to] || w.paused[p.from][p.to] {
+	if l == nil || w.partitioned[p.from][p.to] || w.paused[p.from][p.to] {
 		w.traceLost(p, "is undeliverable")
 		return
 	}
@@ -142,7 +142,7 @@ func (w *simulation) receive(l *leader, p *packet) {
 	if m, ok := p.event.(*relay.Message); ok && m.Body == (relay.Compare{}) { // an anti-entropy request
 		ownSummaries := l.summariesFor(from)
 		mismatches := l.keysToResend(from, p.entries)
-		// The relay does not see the request, but must still learn the sender's life (recovery epoch).
+		// The relay does not see the request, but must still learn the sender's life.
 		w.stepRelay(l, relay.PeerSeen{From: from, Life: m.Life}, mismatches)
 		response := &relay.Answer{From: regionNames[p.to], To: from, Life: l.life, ID: m.ID}
 		w.send(int(p.to), packet{event: response, compares: true, entries: ownSummaries}, from)
@@ -164,7 +164,7 @@ func (w *simulation) stepRelay(l *leader, events ...relay.Event) {
 	}
 	work := l.relay.Step(w.clock, events...)
 	l.changedKeys = l.changedKeys[:0]
-	l.wake = work.Wake   // when the relay's next timer is due
+	l.wake = work.Wake
 	const maxSpins = 100 // consecutive steps that request an immediate wakeup
 	l.spins++
 	if l.wake > w.clock {
@@ -181,7 +181,7 @@ func (w *simulation) stepRelay(l *leader, events ...relay.Event) {
 		if a.Record != nil { // as a random fault, simulate key material that the receiver cannot decrypt
 			a.Record = w.maybeStripMaterial(a.Record)
 		}
-		if a.Code == relay.Refused { // the request was sent before its sender lost part of its log
+		if a.Code == relay.Rejected { // the request was sent before its sender lost part of its log
 			w.count("message of an earlier life")
 		}
 		w.traceResponse(a)
@@ -228,10 +228,10 @@ func (w *simulation) countKeyMessage() {
 		perSecond = 2
 		slack     = 40
 	)
-	w.sent++
-	budget := perEvent*w.events + perSecond*int(w.clock/time.Second) + slack
-	if w.sent > budget {
-		w.fail(protocol.FewMessages, "too many messages: %d in %v for %d events", w.sent, w.clock, w.events)
+	w.messagesSent++
+	budget := perEvent*w.eventCount + perSecond*int(w.clock/time.Second) + slack
+	if w.messagesSent > budget {
+		w.fail(protocol.FewMessages, "too many messages: %d in %v for %d events", w.messagesSent, w.clock, w.eventCount)
 	}
 }
 
@@ -275,12 +275,12 @@ func (w *simulation) logDelay() time.Duration {
 // propose commits a proposal of leader l's relay, the state machine of cross-Region replication, to
 // Region r's log, and schedules the outcome notification. A deposed leader's proposals are never committed.
 //
-// A Region's life is a counter that increases when it loses part of its log. Region r tracks the
-// highest life seen from each peer, and treats a command from an earlier life as a successful no-op.
+// Region r tracks the highest life seen from each peer, and treats a command from an earlier life as a successful
+// no-op.
 func (w *simulation) propose(r int, l *leader, p *relay.Proposal) {
 	out := relay.Proposed{ID: p.ID, Outcome: relay.Applied}
 	region := &w.regions[r]
-	sender := p.By // the peer whose message caused the proposal, if any
+	sender := p.Sender
 	recordLife := func(peer string, life uint64) {
 		i := indexOf(peer)
 		region.seen[i] = max(region.seen[i], life)
@@ -324,8 +324,9 @@ func (w *simulation) traceMessage(m *relay.Message) {
 		w.tracef("%s key %s -> %s: record %v, %d materials",
 			m.From, m.Ref.KeyID, m.To, body.Record.Version, len(body.Carried))
 	case *family.ReceiveStatus:
-		w.tracef("%s key %s -> %s: status %s, %d materials", m.From, m.Ref.KeyID, m.To, body.Status, len(body.Carried))
-	case relay.Question:
+		w.tracef("%s key %s -> %s: status %s, %d materials",
+			m.From, m.Ref.KeyID, m.To, body.Status, len(body.Carried))
+	case relay.RecoveryQuery:
 		w.tracef("%s key %s -> %s: recovery query, sender at %v", m.From, m.Ref.KeyID, m.To, body.Applied)
 	}
 }

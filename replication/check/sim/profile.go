@@ -69,7 +69,7 @@ func (w *simulation) runReliable() {
 	w.runFor(4 * w.latency)            // let the relays establish their links
 	var recoveryDeadline time.Duration // when the Regions must have recovered from the latest incident
 	for range w.rounds {
-		sentBefore, eventsBefore := w.sent, w.events
+		sentBefore, eventsBefore := w.messagesSent, w.eventCount
 		w.tick()                // advance the clock of key rotations and deletions
 		var grace time.Duration // time allowed for recovery after healing; 0 if this round has no incident
 		unlimitedBandwidth := w.sendInterval == 0
@@ -98,8 +98,8 @@ func (w *simulation) runReliable() {
 		if !w.awaitConvergence(timeout) {
 			return
 		}
-		sent := w.sent - sentBefore
-		events := w.events - eventsBefore
+		sent := w.messagesSent - sentBefore
+		events := w.eventCount - eventsBefore
 		if sent > events+extra {
 			w.fail(protocol.FewMessages, "too many messages: %d for %d events", sent, events)
 			return
@@ -155,7 +155,7 @@ func (w *simulation) incident() time.Duration {
 		w.count("fault: a Region cannot decide")
 		return backoffTimeout
 	case x < 5:
-		w.cut[r][q] = true
+		w.partitioned[r][q] = true
 	case x == 5 && w.failovers:
 		w.failOver(r)
 	case w.restores:
@@ -169,9 +169,9 @@ func (w *simulation) incident() time.Duration {
 // change issues random client commands until one produces events, giving up after 20 attempts.
 func (w *simulation) change() {
 	for range 20 {
-		events := w.events
+		events := w.eventCount
 		w.command(w.rng.IntN(regionCount))
-		if w.events > events {
+		if w.eventCount > events {
 			return
 		}
 	}

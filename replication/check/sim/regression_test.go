@@ -15,8 +15,7 @@ func TestRegressionSeeds(t *testing.T) {
 		hostile bool
 		broke   protocol.Invariant
 	}{
-		// A Region accepted key material from a peer's old recovery epoch after responding to its
-		// new one.
+		// A Region accepted key material from a peer's old life after responding to its new one.
 		{seed: 10075099, broke: protocol.DecryptAnywhere},
 		{seed: 10332974, broke: protocol.DecryptAnywhere},
 		// A restore lost all key materials and clients deleted the other copies, so the primary

@@ -27,7 +27,7 @@ func (w *simulation) backUp(r int) {
 	w.tracef("%s is backed up", regionNames[r])
 }
 
-// restore rolls Region r back to its backup, increments its life (recovery epoch) and suspends its
+// restore rolls Region r back to its backup, increments its life and suspends its
 // multi-Region keys until they have recovered from their peers.
 func (w *simulation) restore(r int) {
 	g := &w.regions[r]

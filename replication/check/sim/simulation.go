@@ -25,29 +25,29 @@ var regionNames = [regionCount]string{"A", "B", "C", "D"}
 
 // A simulation holds the state of one simulated run. It is reset and reused for each seed.
 type simulation struct {
-	options Options
-	trace   io.Writer
-	pcg     *rand.PCG
-	rng     *rand.Rand
-	seed    uint64
-	now     int64
-	ticks   int
-	step    int
-	regions [regionCount]region
-	cut     [regionCount][regionCount]bool
-	net     queue
-	clock   time.Duration // the relays' monotonic clock, independent of now
-	posted  uint64
+	options     Options
+	trace       io.Writer
+	pcg         *rand.PCG
+	rng         *rand.Rand
+	seed        uint64
+	now         int64
+	ticks       int
+	step        int
+	regions     [regionCount]region
+	partitioned [regionCount][regionCount]bool
+	packets     queue
+	clock       time.Duration // the relays' monotonic clock, independent of now
+	packetCount uint64
 	faultProfile
 	paused         [regionCount][regionCount]bool
 	busyLeader     *leader                                 // leader that defers all new replicas; may be nil
 	nextSendAt     [regionCount][regionCount]time.Duration // earliest next send time on each link
-	sent           int                                     // number of key replication messages sent
-	events         int                                     // number of events committed
+	messagesSent   int
+	eventCount     int
 	converging     bool
-	materials      uint32       // number of key materials generated
-	links          []linkChange // queued link partitions and heals
-	brokerSnapshot []packet     // snapshot of the broker's messages, for rollBack
+	materialCount  uint32
+	linkChanges    []linkChange
+	brokerSnapshot []packet // snapshot of the broker's messages, for rollBack
 	checkers       [keyCount]protocol.Checker
 	failure        *Failure
 	coverage       Coverage
@@ -57,7 +57,7 @@ type simulation struct {
 type region struct {
 	up      bool
 	life    uint64
-	seen    [regionCount]uint64 // highest recovery epoch seen for each peer
+	seen    [regionCount]uint64 // highest life seen for each peer
 	keys    [keyCount]member
 	backup  *backup
 	lives   [regionCount]family.Life // buffer reused by simulation.lives
@@ -88,29 +88,29 @@ func newSimulation(o Options) *simulation {
 // is empty and has no faults, and the seed picks the kinds of faults that the run will inject.
 func (w *simulation) reset(seed uint64) {
 	w.seed = seed
-	w.now = epochMillis // the clock of key rotations and deletions
+	w.now = epochMillis
 	w.ticks = 0
 	w.step = 0
-	w.materials = 0 // counts the key materials generated
+	w.materialCount = 0
 	w.failure = nil
-	w.converging = false // set in the run's final phase, which waits for the Regions to agree
+	w.converging = false
 	w.pcg.Seed(seed, 42) // the source of w.rng; the second value is arbitrary
 
 	w.regions = [regionCount]region{}
 	for i := range w.regions {
-		w.regions[i].up, w.regions[i].life = true, 1 // life is the recovery epoch
+		w.regions[i].up, w.regions[i].life = true, 1
 	}
 
 	// The network, with its faults and counters.
-	w.net = w.net[:0]                       // packets in flight
-	w.clock = 0                             // the clock of packets and replication timers
-	w.posted = 0                            // counts packets, to order those that are due at the same time
-	w.sent = 0                              // counts replication messages
-	w.events = 0                            // counts committed events
-	w.links = w.links[:0]                   // queued partitions and heals
-	w.brokerSnapshot = w.brokerSnapshot[:0] // earlier messages, which a fault can deliver again
-	w.busyLeader = nil                      // a leader that defers all new replicas
-	w.cut = [regionCount][regionCount]bool{}
+	w.packets = w.packets[:0]
+	w.clock = 0
+	w.packetCount = 0
+	w.messagesSent = 0
+	w.eventCount = 0
+	w.linkChanges = w.linkChanges[:0]
+	w.brokerSnapshot = w.brokerSnapshot[:0]
+	w.busyLeader = nil
+	w.partitioned = [regionCount][regionCount]bool{}
 	w.paused = [regionCount][regionCount]bool{}
 	w.nextSendAt = [regionCount][regionCount]time.Duration{}
 
@@ -200,8 +200,7 @@ func (w *simulation) env(r int) family.Env {
 	}
 }
 
-// lives returns every Region's life (recovery epoch) as known to Region r. The next call for r
-// overwrites the result.
+// lives returns every Region's life as known to Region r. The next call for r overwrites the result.
 func (w *simulation) lives(r int) []family.Life {
 	if !w.restores {
 		return nil
@@ -219,8 +218,8 @@ func (w *simulation) local(r, k int) *family.MemberState { return &w.regions[r].
 func (w *simulation) isPrimary(r, k int) bool { return family.IsPrimary(regionNames[r], w.local(r, k)) }
 
 func (w *simulation) newMaterial(k int) family.MaterialID {
-	w.materials++
-	return family.MaterialID{byte(w.materials >> 8), byte(w.materials), 0, byte(k)}
+	w.materialCount++
+	return family.MaterialID{byte(w.materialCount >> 8), byte(w.materialCount), 0, byte(k)}
 }
 
 // apply executes a command on key k in Region r: it turns the command into events, commits them, checks
@@ -261,7 +260,7 @@ func (w *simulation) commit(r, k int, c family.Command, events []family.Event) {
 func (w *simulation) evolve(r, k int, events []family.Event) {
 	l := w.local(r, k)
 	before := *l
-	w.events += len(events)
+	w.eventCount += len(events)
 	for _, e := range events {
 		w.coverage[family.EventName(e)]++
 		if w.external(r, k) {

@@ -9,8 +9,7 @@ type Watcher interface {
 	Decided(region string, at int64, keyID string, c family.Command, events []family.Event)
 	// BackedUp is called when a Region is backed up. A later restore uses the most recent backup.
 	BackedUp(region string)
-	// Restored is called when a Region is rolled back to its latest backup and starts a new life
-	// (recovery epoch).
+	// Restored is called when a Region is rolled back to its latest backup and starts a new life.
 	Restored(region string, life uint64)
 }
 

@@ -10,8 +10,8 @@ import (
 // A familyID identifies a key across Regions. Its ID alone does not, because clients can choose that, and so create
 // independent keys with the same one in several Regions.
 type familyID struct {
-	ref      keyengine.Ref
-	namesake string // the Region that created the key; empty for the first key with ref that was read
+	ref     keyengine.Ref
+	creator string // the Region that created the key; empty for the first key with ref that was read
 }
 
 // familyOf returns the key that an event of Region r concerns. A Region stays with the key that it last joined, so
@@ -20,12 +20,12 @@ func (a *Auditor) familyOf(r *region, e keyengine.FamilyEvent) familyID {
 	if creator := creatorOfJoined(r.name, e.Event); creator != "" {
 		first := a.auditFor(familyID{ref: e.Ref})
 		first.creator = cmp.Or(first.creator, creator)
-		delete(r.namesakes, e.Ref)
+		delete(r.creators, e.Ref)
 		if creator != first.creator {
-			r.namesakes[e.Ref] = creator
+			r.creators[e.Ref] = creator
 		}
 	}
-	return familyID{ref: e.Ref, namesake: r.namesakes[e.Ref]}
+	return familyID{ref: e.Ref, creator: r.creators[e.Ref]}
 }
 
 // creatorOfJoined returns the Region that created the key which region joins with e. It returns "" if e joins no key,

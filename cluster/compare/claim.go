@@ -26,7 +26,7 @@ const (
 // Source identifies the evidence for the AWS behavior that a test case (claim) expects.
 type Source struct {
 	Rank       Rank   `json:"rank"`
-	Of         string `json:"of,omitempty"`         // years, a recording, or an AWS documentation page
+	Reference  string `json:"of,omitempty"`         // years, a recording, or an AWS documentation page
 	Date       string `json:"date,omitempty"`       // day of the observation, such as 2026-09-12
 	Confidence string `json:"confidence,omitempty"` // high, medium or low
 }
@@ -34,7 +34,7 @@ type Source struct {
 // String returns the rank and the reference, such as "measured 2026", and then the date and the
 // confidence if the source has them.
 func (s Source) String() string {
-	text := strings.TrimSpace(string(s.Rank) + " " + s.Of)
+	text := strings.TrimSpace(string(s.Rank) + " " + s.Reference)
 	if s.Date != "" {
 		text += ", " + s.Date
 	}

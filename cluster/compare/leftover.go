@@ -133,7 +133,8 @@ func (r *runner) finish(ctx context.Context) (left []string) {
 	inv := &r.created
 	if ctx.Err() != nil && len(inv.resources)+len(inv.lostKeys) > 0 {
 		// A second signal kills the process, so print the cleanup command first.
-		r.Note("interrupted; removing this run's keys. If that is cut short, run `%s`", cleanCommand(r.URL, r.Options))
+		r.Note("interrupted; removing this run's keys. If that is cut short, run `%s`",
+			cleanCommand(r.URL, r.Options))
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout+r.Patience)
 	defer cancel()

@@ -219,13 +219,13 @@ func sourceOf(text string) (Source, error) {
 			where = append(where, word)
 		}
 	}
-	s.Of = strings.Join(where, " ")
+	s.Reference = strings.Join(where, " ")
 
 	ranks := []string{string(Measured), string(Recorded), string(Documented), string(SecondHand)}
 	switch {
 	case !slices.Contains(ranks, rank):
 		return s, language.Unknown("rank", rank, ranks)
-	case s.Of == "" && s.Rank != SecondHand:
+	case s.Reference == "" && s.Rank != SecondHand:
 		return s, fmt.Errorf("source rank %s needs a year or a documentation page after it on the `source` line", rank)
 	case s.Date == "" && s.Confidence == "":
 		return s, nil

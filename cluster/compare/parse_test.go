@@ -49,8 +49,8 @@ func TestBuiltinClaims(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, c := range set.Claims {
-		if c.Source.Rank == compare.Documented && !strings.HasSuffix(c.Source.Of, ".html") {
-			t.Errorf("%s: %q is not an AWS documentation page", c.ID, c.Source.Of)
+		if c.Source.Rank == compare.Documented && !strings.HasSuffix(c.Source.Reference, ".html") {
+			t.Errorf("%s: %q is not an AWS documentation page", c.ID, c.Source.Reference)
 		}
 	}
 }

@@ -13,9 +13,9 @@ import (
 // Plan describes what a run needs from an account. The counts hold if every claim passes; replays,
 // retries and requests that are wrongly accepted add to them.
 type Plan struct {
-	Keys    int      // including replicas
-	Calls   int      // requests of the claims, without polling and cleanup
-	Actions []string // KMS actions that Run and Clean need
+	Keys     int      // including replicas
+	Requests int      // of the claims, without polling and cleanup
+	Actions  []string // KMS actions that Run and Clean need
 
 	// MaxPendingDays is the longest time for which a key stays listed after the run.
 	MaxPendingDays int
@@ -35,7 +35,7 @@ const (
 // PlanOf computes what running the given test cases (claims) needs from an account.
 func PlanOf(claims []*Claim) Plan {
 	p := planner{
-		Plan:    Plan{Keys: 1, Calls: 1, MaxPendingDays: minWindowDays}, // the key that identifies the account
+		Plan:    Plan{Keys: 1, Requests: 1, MaxPendingDays: minWindowDays}, // the key that identifies the account
 		actions: map[string]bool{},
 		shared:  map[string]bool{},
 	}
@@ -78,9 +78,9 @@ func (p *planner) add(set *Set, steps []step, own *sharedKey) {
 // addStep adds to the plan what st needs: its requests, its IAM actions, and the keys that it creates or
 // leaves pending deletion.
 func (p *planner) addStep(st step) {
-	p.Calls++
+	p.Requests++
 	if importsMaterial := st.material != ""; importsMaterial { // which needs a wrapping key first
-		p.Calls++
+		p.Requests++
 		p.allow("GetParametersForImport")
 	}
 	if st.operation == "ReEncrypt" {
@@ -127,7 +127,7 @@ func (p Plan) Describe(url string, o Options) string {
   create %d keys with about %d requests, or more if claims fail and are replayed;
   cost up to %.0f US cents at AWS for one hour of those keys, plus the charges for requests;
   delete its aliases and schedule the deletion of its keys, which stay listed, free of charge, for up to %d days.
-`, url, p.Keys, p.Calls, math.Ceil(float64(p.Keys)*dollarsPerKeyMonth*100/hoursPerMonth), p.MaxPendingDays)
+`, url, p.Keys, p.Requests, math.Ceil(float64(p.Keys)*dollarsPerKeyMonth*100/hoursPerMonth), p.MaxPendingDays)
 	actions := slices.Clone(p.Actions)
 	if p.MultiRegion {
 		actions = append(actions, "iam:CreateServiceLinkedRole")

@@ -62,7 +62,7 @@ func (r *runner) request(ctx context.Context, region string, st step, input map[
 		transitional := resp.Code == kmsapi.KMSInvalidStateException &&
 			(strings.HasSuffix(resp.Message, " is creating.") || strings.HasSuffix(resp.Message, " is updating."))
 		retryable := resp.Code == kmsapi.ThrottlingException || (transitional && !st.once)
-		if !retryable || time.Since(start) > r.Patience { // Patience is the timeout for retries
+		if !retryable || time.Since(start) > r.Patience {
 			return resp, nil
 		}
 		if err := wake.Sleep(ctx, pause); err != nil {

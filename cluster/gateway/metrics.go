@@ -8,9 +8,9 @@ import (
 
 // Outcomes of one attempt to forward a request to a node, used as metric label values.
 const (
-	answered = "answered"
-	unsent   = "unsent"  // the node did not receive or did not process the request, so a retry is safe
-	unknown  = "unknown" // the request was sent, but no response arrived
+	responded = "answered"
+	unsent    = "unsent"  // the node did not receive or did not process the request, so a retry is safe
+	unknown   = "unknown" // the request was sent, but no response arrived
 )
 
 // proxyMetrics holds the gateway's Prometheus metrics. Their cardinality is bounded, because no

@@ -47,7 +47,7 @@ func (g *Gateway) setOnDemand(file *layout.Cluster) (removed []*pool) {
 		}
 		p := g.pool(r.Name)
 		if p == nil {
-			p = newPool(r, g.dial, g.near)
+			p = newPool(r, g.dial, g.localNodes)
 		}
 		next = append(next, p)
 	}

@@ -22,12 +22,12 @@ import (
 
 // pool load-balances requests over the nodes of one Region.
 type pool struct {
-	region   string
-	dial     dial
-	near     *forward.LocalNodes
-	backends atomic.Pointer[[]*backend] // copy-on-write
-	counter  atomic.Uint64              // round-robin counter
-	tickets  ticket.Issuer              // for the attempts of writes
+	region     string
+	dial       dial
+	localNodes *forward.LocalNodes
+	backends   atomic.Pointer[[]*backend] // copy-on-write
+	counter    atomic.Uint64              // round-robin counter
+	tickets    ticket.Issuer              // for the attempts of writes
 
 	nodeReady      wake.Signal // broadcast when a node becomes ready
 	requestArrived wake.Signal // broadcast for each client request
@@ -58,8 +58,8 @@ func (b *backend) respondedWithin(d time.Duration) bool {
 // dial opens a connection to a node. A multiplexed connection carries concurrent requests.
 type dial = func(ctx context.Context, n layout.Node, multiplexed bool) (net.Conn, error)
 
-func newPool(r layout.Region, dial dial, near *forward.LocalNodes) *pool {
-	p := &pool{region: r.Name, dial: dial, near: near}
+func newPool(r layout.Region, dial dial, localNodes *forward.LocalNodes) *pool {
+	p := &pool{region: r.Name, dial: dial, localNodes: localNodes}
 	p.backends.Store(new([]*backend))
 	p.set(r.Nodes)
 	return p
@@ -114,7 +114,7 @@ func (p *pool) set(nodes []layout.Node) (removed []*backend) {
 			b = removed[i]
 			removed = slices.Delete(removed, i, i+1)
 		} else {
-			b.conns.Near = func() *httpserver.Server { return p.near.Lookup(n.Name) }
+			b.conns.LocalServer = func() *httpserver.Server { return p.localNodes.Lookup(n.Name) }
 		}
 		next = append(next, b)
 	}

@@ -31,9 +31,9 @@ func TestProbesFollowLoad(t *testing.T) {
 			}
 		})})
 		defer node.Close()
-		near := new(forward.LocalNodes)
-		near.Register("us-east-1/1", node)
-		g := New(Config{Near: near, Log: log, File: &layout.Cluster{Regions: []layout.Region{
+		localNodes := new(forward.LocalNodes)
+		localNodes.Register("us-east-1/1", node)
+		g := New(Config{Near: localNodes, Log: log, File: &layout.Cluster{Regions: []layout.Region{
 			{Name: "us-east-1", Nodes: []layout.Node{{Name: "us-east-1/1", KMS: "127.0.0.1:1"}}},
 		}}})
 		ctx, cancel := context.WithCancel(t.Context())

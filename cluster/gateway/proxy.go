@@ -66,17 +66,17 @@ func (g *Gateway) proxy(w http.ResponseWriter, x *exchange, directive inject.Dir
 	isWrite := x.op != nil && !x.readOnly() && !directive.Probe
 	sticky := g.stickyInterval(r) // for how long successive requests prefer the same node
 	var tried []*backend
-	var askedForProbe bool
+	var probeRequested bool
 	var lastUnready response // the last "not ready" response from a node
-	var unanswered *backend  // a node that has received this write, and may yet execute it
+	var undecided *backend   // a node that has received this write, and may yet execute it
 	for {
 		becameReady := p.nodeReady.Wait() // subscribe before pick, to avoid a lost wakeup
 		b := x.pick(p, tried, sticky, g.avoidsDegraded(x))
 		if b == nil {
 			// Wait for a ready node. Meanwhile, let another request have this one's slot in the concurrency limit.
 			httpserver.ReleaseSlot(r.Context())
-			if !askedForProbe { // once, because a node can pass its probe and still reject requests
-				askedForProbe = true
+			if !probeRequested { // once, because a node can pass its probe and still reject requests
+				probeRequested = true
 				p.probeNow.Broadcast()
 			}
 			select {
@@ -128,7 +128,7 @@ func (g *Gateway) proxy(w http.ResponseWriter, x *exchange, directive inject.Dir
 				if directive.Ticket == "" {
 					return unsent, errClientLeft
 				}
-				defer func() { p.endAttempt(t, outcome == answered && resp.Status < http.StatusInternalServerError) }()
+				defer func() { p.endAttempt(t, outcome == responded && resp.Status < http.StatusInternalServerError) }()
 			}
 			return g.attempt(x, b, abandon, directive, &resp)
 		}()
@@ -136,11 +136,11 @@ func (g *Gateway) proxy(w http.ResponseWriter, x *exchange, directive inject.Dir
 			return response{}
 		}
 		g.metrics.attempts.WithLabelValues(b.name, outcome).Inc()
-		if outcome == answered {
-			return resp.unlessUndecided(w, x.RequestID, unanswered)
+		if outcome == responded {
+			return resp.unlessUndecided(w, x.RequestID, undecided)
 		}
 		if outcome == unknown && isWrite {
-			unanswered = b
+			undecided = b
 		}
 
 		if outcome == unsent && resp.Status != 0 { // the node responded that it is not ready
@@ -174,15 +174,15 @@ func (g *Gateway) proxy(w http.ResponseWriter, x *exchange, directive inject.Dir
 // unlessUndecided returns r, unless it rejects a write that the node unanswered, if not nil, may yet execute.
 // A Region deduplicates only the writes that it has accepted, and a ticket stops that node's copy only if the
 // rejection came from a leader that knows tickets. The client must not be told that the write had no effect.
-func (r response) unlessUndecided(w http.ResponseWriter, requestID string, unanswered *backend) response {
+func (r response) unlessUndecided(w http.ResponseWriter, requestID string, undecided *backend) response {
 	rejected := r.Status >= http.StatusBadRequest && r.Status < http.StatusInternalServerError
-	if unanswered == nil || !rejected {
+	if undecided == nil || !rejected {
 		return r
 	}
 	clear(r.Header)
 	return errorResponse(w, requestID, kmsapi.Errorf(kmsapi.KMSInternalException,
 		"Node %s did not respond, and another rejected the request; it is unknown whether it will be executed.",
-		unanswered.name))
+		undecided.name))
 }
 
 // abandonIfSilent returns the condition on which a retryable request, which began at start, stops waiting for
@@ -218,7 +218,7 @@ func (g *Gateway) stickyInterval(r *http.Request) time.Duration {
 	case g.pinsNode():
 		return math.MaxInt64
 	}
-	return g.timing.sticky
+	return g.timing.stickyInterval
 }
 
 // attempt forwards a request to one node and returns the outcome. The outcome is unsent only if no byte
@@ -261,7 +261,7 @@ func (g *Gateway) attempt(
 		return unsent, errors.New("the node has lost contact with its Region's leader")
 	}
 	b.noteResponse()
-	return answered, nil
+	return responded, nil
 }
 
 // timeoutOf returns how long a node may take to respond to a request.

@@ -249,9 +249,9 @@ func TestIdentityFileRequiresAccessCode(t *testing.T) {
 `), 0o600))
 	service := kmstest.Start(t, kmstest.Regions(east), kmstest.IdentityFile(file))
 	for _, code := range []string{"", "wrong"} {
-		stranger := controlapi.Client{URL: service.URL, AccessCode: code}
-		_, readErr := stranger.Rules(t.Context())
-		for _, err := range []error{readErr, stranger.StopRegion(t.Context(), east, controlapi.Outage{})} {
+		outsider := controlapi.Client{URL: service.URL, AccessCode: code}
+		_, readErr := outsider.Rules(t.Context())
+		for _, err := range []error{readErr, outsider.StopRegion(t.Context(), east, controlapi.Outage{})} {
 			if err == nil || !strings.Contains(err.Error(), "access code") {
 				t.Errorf("with access code %q: got %v, want a rejection", code, err)
 			}

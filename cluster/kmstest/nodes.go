@@ -63,7 +63,7 @@ func (k *KMS) Kill(node string) {
 // StartNode starts a killed node, and waits until it is ready.
 func (k *KMS) StartNode(node string) {
 	k.t.Helper()
-	k.bringBack("start", node)
+	k.restart("start", node)
 }
 
 // Pause sends SIGSTOP to a node, or to all nodes of a Region.
@@ -76,7 +76,7 @@ func (k *KMS) Pause(node string) {
 func (k *KMS) Resume(node string) {
 	k.t.Helper()
 	k.requireProcesses(k.status(), "resume")
-	k.bringBack("resume", node)
+	k.restart("resume", node)
 }
 
 // Isolate partitions a node from all other nodes, until [KMS.Heal]. Clients can still reach it.
@@ -107,7 +107,7 @@ func (k *KMS) takeDown(action, target string) {
 	}
 }
 
-func (k *KMS) bringBack(action, target string) {
+func (k *KMS) restart(action, target string) {
 	k.t.Helper()
 	affected, err := k.api.OnNodes(k.t.Context(), action, target)
 	OK(k.t, err)

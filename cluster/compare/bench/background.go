@@ -9,9 +9,9 @@ import (
 	"sync/atomic"
 )
 
-// Beside generates background load on a server from another account until ctx is done. The server
+// A BackgroundLoad generates load on a server from another account until ctx is done. The server
 // may reject these requests.
-type Beside func(ctx context.Context, s Server)
+type BackgroundLoad func(ctx context.Context, s Server)
 
 // otherAccount is the access key for background load, which keeps that load out of the measured
 // account.
@@ -19,8 +19,8 @@ const otherAccount = "777788889999"
 
 // BackgroundLoads returns the noisy-neighbor workloads by name. The target is that none more than
 // doubles the latency of the measured requests.
-func BackgroundLoads() map[string]Beside {
-	return map[string]Beside{
+func BackgroundLoads() map[string]BackgroundLoad {
+	return map[string]BackgroundLoad{
 		"flood": flood,
 		"policies": concurrently(16, func(ctx context.Context, s Server) error {
 			id, err := createKey(ctx, s, "{}")
@@ -61,7 +61,7 @@ func flood(ctx context.Context, s Server) {
 
 // concurrently returns a background load in which each of the given number of goroutines calls the
 // function once repeatedly.
-func concurrently(clients int, once func(context.Context, Server) error) Beside {
+func concurrently(clients int, once func(context.Context, Server) error) BackgroundLoad {
 	return func(ctx context.Context, s Server) {
 		var all sync.WaitGroup
 		for range clients {

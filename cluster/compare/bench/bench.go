@@ -36,34 +36,34 @@ func (o *Options) setDefaults() {
 // A Server is a KMS endpoint to benchmark.
 type Server struct {
 	Name      string
-	Addr      string // host:port
-	Region    string // Region used to sign requests
-	Processes []int  // PIDs whose CPU time and memory are measured; may be empty
-	AccessKey string // access key ID for signing; default ownAccount
-	Beside    Beside // optional background load during measurement
+	Addr      string         // host:port
+	Region    string         // Region used to sign requests
+	Processes []int          // PIDs whose CPU time and memory are measured; may be empty
+	AccessKey string         // access key ID for signing; default ownAccount
+	Beside    BackgroundLoad // optional
 }
 
-// A Turn holds the measurements of one server in one benchmark round.
+// A Turn holds the measurements of one server in one pass over all servers.
 type Turn struct {
-	Calls     int           `json:"calls"`
+	Requests  int           `json:"calls"`
 	CPU       time.Duration `json:"cpu"`       // server CPU time per request
 	ClientCPU time.Duration `json:"clientCpu"` // client CPU time per request
 	PerSecond float64       `json:"perSecond"`
 	P50       time.Duration `json:"p50"`
 	P99       time.Duration `json:"p99"`
-	Slowest   time.Duration `json:"slowest"`
+	Max       time.Duration `json:"slowest"`
 	Curve     []Point       `json:"curve"`
 }
 
-// A Point is a latency quantile: the fraction Share of requests completed within Took.
+// A Point gives the Latency within which a Fraction of the requests completed.
 type Point struct {
-	Share float64       `json:"share"`
-	Took  time.Duration `json:"took"`
+	Fraction float64       `json:"share"`
+	Latency  time.Duration `json:"took"`
 }
 
 // A Result holds the measurements of one workload on all servers.
 type Result struct {
-	Operation string  `json:"operation"` // workload name (Kind.Name)
+	Operation string  `json:"operation"` // workload name (Workload.Name)
 	Scores    []Score `json:"scores"`
 	// Noisy is true if the first server's throughput varied so much between rounds that throughput
 	// and latency comparisons are unreliable.
@@ -117,11 +117,11 @@ func Run(ctx context.Context, o Options, kind Kind, servers []Server) (Result, e
 	for round := range o.Rounds {
 		for place := range servers {
 			i := (place + round) % len(servers) // a different server goes first in each round
-			turn, err := loads[i].measure(ctx, &o)
+			measured, err := loads[i].measure(ctx, &o)
 			if err != nil {
 				return Result{}, fmt.Errorf("%s at %s: %w", kind.Name, servers[i].Name, err)
 			}
-			scores[i].Turns = append(scores[i].Turns, turn)
+			scores[i].Turns = append(scores[i].Turns, measured)
 			scores[i].Memory = memory(servers[i].Processes)
 		}
 	}
@@ -133,11 +133,11 @@ func Run(ctx context.Context, o Options, kind Kind, servers []Server) (Result, e
 func compareScores(kind string, scores []Score) Result {
 	for i := range scores {
 		var cpu, speed, tail []float64
-		for round, turn := range scores[i].Turns {
+		for round, measured := range scores[i].Turns {
 			first := scores[0].Turns[round]
-			cpu = append(cpu, float64(turn.CPU)/float64(max(first.CPU, 1)))
-			speed = append(speed, turn.PerSecond/first.PerSecond)
-			tail = append(tail, float64(turn.P99)/float64(max(first.P99, 1)))
+			cpu = append(cpu, float64(measured.CPU)/float64(max(first.CPU, 1)))
+			speed = append(speed, measured.PerSecond/first.PerSecond)
+			tail = append(tail, float64(measured.P99)/float64(max(first.P99, 1)))
 		}
 		scores[i].CPU = SpreadOf(cpu)
 		scores[i].Speed = SpreadOf(speed)

@@ -40,16 +40,16 @@ func TestBaselineWorkloads(t *testing.T) {
 			t.Fatalf("%s: %v", kind.Operation, err)
 		}
 		for _, score := range r.Scores {
-			turn := score.Turns[0]
-			if turn.Calls == 0 {
+			measured := score.Turns[0]
+			if measured.Requests == 0 {
 				t.Errorf("%s: the round sent no request", kind.Operation)
 			}
-			if turn.P50 <= 0 {
-				t.Errorf("%s: p50 = %v, want a positive latency", kind.Operation, turn.P50)
+			if measured.P50 <= 0 {
+				t.Errorf("%s: p50 = %v, want a positive latency", kind.Operation, measured.P50)
 			}
-			if turn.P99 < turn.P50 || turn.Slowest < turn.P99 {
+			if measured.P99 < measured.P50 || measured.Max < measured.P99 {
 				t.Errorf("%s: p50, p99 and maximum = %v, %v, %v; want ascending order",
-					kind.Operation, turn.P50, turn.P99, turn.Slowest)
+					kind.Operation, measured.P50, measured.P99, measured.Max)
 			}
 		}
 		all = append(all, r)
@@ -102,13 +102,13 @@ func TestReadResponse(t *testing.T) {
 // TestNoiseDetection checks that a result is flagged as noisy only if the first server's throughput
 // varies widely.
 func TestNoiseDetection(t *testing.T) {
-	turns := func(speeds ...float64) (s Score) {
+	rounds := func(speeds ...float64) (s Score) {
 		for _, speed := range speeds {
-			s.Turns = append(s.Turns, Turn{Calls: 1, CPU: time.Millisecond, PerSecond: speed, P99: time.Second})
+			s.Turns = append(s.Turns, Turn{Requests: 1, CPU: time.Millisecond, PerSecond: speed, P99: time.Second})
 		}
 		return s
 	}
-	quiet := compareScores("Encrypt", []Score{turns(1000, 900, 1000), turns(500, 90, 250)})
+	quiet := compareScores("Encrypt", []Score{rounds(1000, 900, 1000), rounds(500, 90, 250)})
 	if quiet.Noisy {
 		t.Error("a baseline that varies by a tenth counts as noisy")
 	}
@@ -118,7 +118,7 @@ func TestNoiseDetection(t *testing.T) {
 	if diff := cmp.Diff(Spread{Median: 0.25, Least: 0.1, Most: 0.5}, quiet.Scores[1].Speed); diff != "" {
 		t.Errorf("relative speed (-want +got):\n%s", diff)
 	}
-	noisy := compareScores("Encrypt", []Score{turns(1000, 700, 1000), turns(500, 90, 250)})
+	noisy := compareScores("Encrypt", []Score{rounds(1000, 700, 1000), rounds(500, 90, 250)})
 	if !noisy.Noisy {
 		t.Error("a baseline that varies from 700 to 1000 does not count as noisy")
 	}

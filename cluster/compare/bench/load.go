@@ -63,7 +63,7 @@ func (l *load) keepSigned(ctx context.Context, calls *requests) {
 }
 
 // measure runs one benchmark round. o.Connections connections send presigned requests back to back, for
-// o.WarmUp and then for o.Turn. It returns the throughput, the latencies and the CPU time per request of
+// o.WarmUp and then for o.RoundTime. It returns the throughput, the latencies and the CPU time per request of
 // the second period. A failure on any connection ends the round.
 func (l *load) measure(ctx context.Context, o *Options) (t Turn, err error) {
 	var signed requests
@@ -115,13 +115,13 @@ func (l *load) measure(ctx context.Context, o *Options) (t Turn, err error) {
 	slices.Sort(latencies)
 	n := time.Duration(len(latencies))
 	return Turn{
-		Calls:     len(latencies),
+		Requests:  len(latencies),
 		CPU:       serverTime / n,
 		ClientCPU: clientTime / n,
 		PerSecond: float64(len(latencies)) / lasted.Seconds(),
 		P50:       quantile(latencies, 0.5),
 		P99:       quantile(latencies, 0.99),
-		Slowest:   quantile(latencies, 1),
+		Max:       quantile(latencies, 1),
 		Curve:     curve(latencies),
 	}, nil
 }

@@ -139,9 +139,9 @@ func (r *Result) latencyPlot() report.Plot {
 	for _, s := range r.Scores {
 		series := report.Series{Name: s.Server}
 		for n, point := range s.Turns[0].Curve {
-			if point.Share <= highest { // the table has the maximum
-				took := s.median(func(t Turn) time.Duration { return t.Curve[n].Took })
-				series.Points = append(series.Points, report.Point{X: x(point.Share), Y: took.Seconds() * 1000})
+			if point.Fraction <= highest { // the table has the maximum
+				took := s.median(func(t Turn) time.Duration { return t.Curve[n].Latency })
+				series.Points = append(series.Points, report.Point{X: x(point.Fraction), Y: took.Seconds() * 1000})
 			}
 		}
 		plot.Series = append(plot.Series, series)

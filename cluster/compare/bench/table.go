@@ -36,7 +36,7 @@ func (r *Result) Table() string {
 // Figures of a round, for Score.median.
 func p50Latency(t Turn) time.Duration { return t.P50 }
 func p99Latency(t Turn) time.Duration { return t.P99 }
-func maxLatency(t Turn) time.Duration { return t.Slowest }
+func maxLatency(t Turn) time.Duration { return t.Max }
 func clientCPU(t Turn) time.Duration  { return t.ClientCPU }
 
 // noiseWarning returns a warning if the result is too noisy to compare throughput and latency, and
@@ -59,8 +59,8 @@ func (s *Score) PerSecond() float64 {
 // String formats the spread as "median (min-max)".
 func (s Spread) String() string { return fmt.Sprintf("%.2f (%.2f-%.2f)", s.Median, s.Least, s.Most) }
 
-func each(turns []Turn, of func(Turn) float64) (all []float64) {
-	for _, t := range turns {
+func each(rounds []Turn, of func(Turn) float64) (all []float64) {
+	for _, t := range rounds {
 		all = append(all, of(t))
 	}
 	return all

@@ -20,7 +20,7 @@ import (
 	"github.com/meridian-kms/meridian/region/peer/network"
 )
 
-// A Kind is a benchmark workload: one KMS operation and the setup that it needs.
+// A Kind is one KMS operation and the setup that it needs.
 type Kind struct {
 	Name      string // the operation name, with a suffix for variants
 	Operation string
@@ -164,9 +164,9 @@ func createAlias(ctx context.Context, s Server, create string) (string, error) {
 }
 
 func createKey(ctx context.Context, s Server, body string) (id string, err error) {
-	var made struct{ KeyMetadata struct{ KeyId string } }
-	err = call(ctx, s, "CreateKey", []byte(body), &made)
-	return made.KeyMetadata.KeyId, err
+	var created struct{ KeyMetadata struct{ KeyId string } }
+	err = call(ctx, s, "CreateKey", []byte(body), &created)
+	return created.KeyMetadata.KeyId, err
 }
 
 // ownAccount is the default access key. It selects an account that keeps the benchmark's keys apart from the user's.

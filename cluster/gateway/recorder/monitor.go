@@ -54,13 +54,13 @@ type monitor struct {
 	identityChecked int64
 	earlier         []recording.File // the parts that this recording continues
 
-	mu       sync.Mutex
-	own      map[string]int        // numbers the recorded writes that no log has shown yet, by request ID
-	writes   int                   // the last such number
-	created  map[string]bool       // IDs of the keys that recorded requests have created or replicated
-	cursors  map[string]*logCursor // by Region; empty until a response shows a position
-	bypassed bool                  // some write has bypassed the gateway
-	resetAt  int64                 // when the last reset began; the logs are newer
+	mu             sync.Mutex
+	unloggedWrites map[string]int        // numbers the recorded writes that no log has shown yet, by request ID
+	writes         int                   // the last such number
+	created        map[string]bool       // IDs of the keys that recorded requests have created or replicated
+	cursors        map[string]*logCursor // by Region; empty until a response shows a position
+	bypassed       bool                  // some write has bypassed the gateway
+	resetAt        int64                 // when the last reset began; the logs are newer
 
 	direct        uint64             // requests to the nodes' own ports during the recording
 	directCounted map[nodeRun]uint64 // the latest counter of each node
@@ -94,15 +94,15 @@ func (m *monitor) newCursor(region, log string, seq uint64) *logCursor {
 
 func startMonitor(c client.Client, rec *history.Recorder, earlier []recording.File) *monitor {
 	m := &monitor{
-		rec:     rec,
-		client:  c,
-		faults:  recording.NewFaultMarker(faultlog.Open(c.Dir, nil), rec),
-		earlier: earlier,
-		resumed: map[string]bool{},
-		own:     map[string]int{},
-		created: map[string]bool{},
-		cursors: map[string]*logCursor{},
-		polling: make(chan struct{}, 1),
+		rec:            rec,
+		client:         c,
+		faults:         recording.NewFaultMarker(faultlog.Open(c.Dir, nil), rec),
+		earlier:        earlier,
+		resumed:        map[string]bool{},
+		unloggedWrites: map[string]int{},
+		created:        map[string]bool{},
+		cursors:        map[string]*logCursor{},
+		polling:        make(chan struct{}, 1),
 
 		directCounted: map[nodeRun]uint64{},
 	}
@@ -147,7 +147,7 @@ func (m *monitor) expect(requestID string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.writes++
-	m.own[requestID] = m.writes
+	m.unloggedWrites[requestID] = m.writes
 }
 
 // observe notes a recorded response. The writes before the first session token of a log are part of the
@@ -299,7 +299,7 @@ func (m *monitor) readLog(ctx context.Context, c *client.Client, region *layout.
 func (m *monitor) cursor(region string, head adminapi.Status) *logCursor {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	log := fmt.Sprintf("%s.%d", region, head.Life)
+	log := fmt.Sprintf("%s.%d", region, head.Life) // the life, or recovery epoch, increases when a log is replaced
 	cursor := m.cursors[region]
 	isNewLog := cursor == nil || cursor.log != log
 	switch {
@@ -371,11 +371,11 @@ func (m *monitor) foreignWrites(record *eventlog.Record) map[string]string {
 	foreign := map[string]string{}
 	for _, command := range record.Commands {
 		_, isKMS := kmsapi.Lookup(command.Operation)
-		_, isOwn := m.own[command.RequestID]
+		_, isOwn := m.unloggedWrites[command.RequestID]
 		if isKMS && !isOwn {
 			foreign[command.RequestID] = command.Operation
 		}
-		delete(m.own, command.RequestID)
+		delete(m.unloggedWrites, command.RequestID)
 	}
 	return foreign
 }

@@ -175,8 +175,8 @@ func TestRecorderIsBounded(t *testing.T) {
 func TestRecorderCachesAccounts(t *testing.T) {
 	r := New("cluster", nil)
 	file := record(t, r, 1<<20)
-	answered := http.Header{awsjson.AccountHeader: {"111122223333"}}
-	r.End(begin(r, "a", "CreateAlias", "AKIAALICE", "us-east-1", []byte(`{}`)), respond(200, answered, nil), "")
+	respHeader := http.Header{awsjson.AccountHeader: {"111122223333"}}
+	r.End(begin(r, "a", "CreateAlias", "AKIAALICE", "us-east-1", []byte(`{}`)), respond(200, respHeader, nil), "")
 	r.End(begin(r, "a", "DeleteAlias", "AKIAALICE", "us-east-1", []byte(`{}`)), respond(0, http.Header{}, nil), "")
 	r.End(begin(r, "a", "CreateAlias", "test", "us-east-1", []byte(`{}`)), respond(200, http.Header{awsjson.AccountHeader: {"000000000000"}}, nil), "")
 	r.apply(config{})

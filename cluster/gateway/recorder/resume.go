@@ -28,7 +28,7 @@ func (m *monitor) loadEarlierParts() {
 	defer m.mu.Unlock()
 	m.inherited = checkpoint.Logs
 	for _, id := range checkpoint.Requests {
-		m.own[id] = 0
+		m.unloggedWrites[id] = 0
 	}
 }
 
@@ -95,8 +95,10 @@ func (m *monitor) checkpoint() *history.Checkpoint {
 	}
 
 	// No log ever shows a rejected write, so the oldest IDs matter least.
-	newestFirst := func(a, b string) int { return cmp.Or(cmp.Compare(m.own[b], m.own[a]), cmp.Compare(a, b)) }
-	requests := slices.SortedFunc(maps.Keys(m.own), newestFirst)
+	newestFirst := func(a, b string) int {
+		return cmp.Or(cmp.Compare(m.unloggedWrites[b], m.unloggedWrites[a]), cmp.Compare(a, b))
+	}
+	requests := slices.SortedFunc(maps.Keys(m.unloggedWrites), newestFirst)
 	return &history.Checkpoint{Logs: logs, Requests: requests[:min(len(requests), maxCheckpointRequests)]}
 }
 

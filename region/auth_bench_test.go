@@ -76,9 +76,9 @@ func BenchmarkAuthorize(b *testing.B) {
 		b.Run(x.name, func(b *testing.B) {
 			fx := newFixture(b)
 			fx.lead(0)
-			var made kmsapi.CreateKeyResponse
-			fx.do(0, "CreateKey", `{}`, &made)
-			id := *made.KeyMetadata.KeyId
+			var created kmsapi.CreateKeyResponse
+			fx.do(0, "CreateKey", `{}`, &created)
+			id := *created.KeyMetadata.KeyId
 			text, _ := json.Marshal(x.key) // marshaling a string cannot fail
 			fx.do(0, "PutKeyPolicy", fmt.Sprintf(`{"KeyId":%q,"Policy":%s}`, id, text), nil)
 			grant := func(to, op string) {
@@ -133,16 +133,16 @@ func measure(b *testing.B, fx *fixture, caller *identity.Caller, key string) {
 	encrypt(true) // warm the caches
 	over(true)
 	var inside, outside [2][]time.Duration // indexed by 0: no authorization, 1: with authorization
-	turn := 0
+	round := 0
 	for b.Loop() {
-		encrypt(turn == 0) // rewarm the CPU caches after the HTTP requests
-		for _, i := range [...]int{turn, 1 - turn} {
+		encrypt(round == 0) // rewarm the CPU caches after the HTTP requests
+		for _, i := range [...]int{round, 1 - round} {
 			inside[i] = append(inside[i], encrypt(i == 1))
 		}
-		for _, i := range [...]int{turn, 1 - turn} {
+		for _, i := range [...]int{round, 1 - round} {
 			outside[i] = append(outside[i], over(i == 1))
 		}
-		turn = 1 - turn
+		round = 1 - round
 	}
 	report := func(prefix string, took [2][]time.Duration) {
 		bare, decided := median(took[0]), median(took[1])

@@ -37,9 +37,9 @@ type Explanation struct {
 	Via       string     `json:"via,omitempty"`     // key policy statement or grant that delegates to IAM
 	Message   string     `json:"message,omitempty"` // error message that a denied caller receives
 	Note      string     `json:"note,omitempty"`    // caveat, such as missing identity information
-	Wrong     []string   `json:"wrong,omitempty"`   // problems in the submitted policy, with line numbers
+	Wrong     []string   `json:"wrong,omitempty"`   // in the submitted policy, with line numbers
 	Soft      bool       `json:"soft,omitempty"`    // denied, but let through in audit-only mode
-	Near      []NearMiss `json:"near,omitempty"`    // statements and grants that nearly matched
+	Near      []NearMiss `json:"near,omitempty"`
 	// Tested holds the conditions of the statement By, each with the request's values.
 	Tested []string `json:"tested,omitempty"`
 }

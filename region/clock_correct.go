@@ -96,7 +96,7 @@ func (c *Clock) ballot(now time.Time) clockvote.Ballot {
 	b := clockvote.Ballot{Clock: clockvote.At(now)}
 	if c.everAgreed {
 		b.Kept = c.estimateLocked(now)
-		b.Leapt = jump(c.sampled, now) > clockvote.Tolerance
+		b.Jumped = jump(c.sampled, now) > clockvote.Tolerance
 	}
 	return b
 }
@@ -119,7 +119,7 @@ func (c *Clock) correct(v *clockVote) (moved bool) {
 	if v.number <= c.obsolete {
 		return false
 	}
-	c.judgeSystemClockLocked(v)
+	c.checkSystemClockLocked(v)
 
 	hasQuorum := !result.Time.IsZero()
 	if result.Agreed || (hasQuorum && !c.everAgreed) {

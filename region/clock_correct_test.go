@@ -61,7 +61,7 @@ const weekend = 60 * time.Hour
 
 func TestRegionTimeAfterSleep(t *testing.T) {
 	withMachineClocks(t, func(t *testing.T, fx *fixture, clocks *machineClocks) {
-		clocks.jump(weekend, 0, 1, 2)
+		clocks.jump(weekend, node1, node2, node3)
 		var created kmsapi.CreateKeyResponse
 		fx.do(0, "CreateKey", `{}`, &created)
 		dated := time.UnixMilli(int64(*created.KeyMetadata.CreationDate))
@@ -75,8 +75,8 @@ func TestRegionTimeAfterSleep(t *testing.T) {
 func TestClockJumpWaitsForQuorum(t *testing.T) {
 	withMachineClocks(t, func(_ *testing.T, fx *fixture, clocks *machineClocks) {
 		fx.down.Store(true)
-		clocks.jump(weekend, 0, 1, 2)
-		fx.wantAhead(2*time.Second, 0)
+		clocks.jump(weekend, node1, node2, node3)
+		fx.wantAhead(2*time.Second, onTime)
 		fx.down.Store(false)
 		fx.wantAhead(2*time.Second, weekend)
 	})
@@ -90,8 +90,8 @@ func TestClockJumpOfOneNodeIsIgnored(t *testing.T) {
 		for i := range fx.nodes {
 			for _, by := range []time.Duration{weekend, -weekend} {
 				clocks.jump(by, i)
-				fx.wantAhead(2*time.Second, 0)
-				fx.wantAhead(time.Minute, 0)
+				fx.wantAhead(2*time.Second, onTime)
+				fx.wantAhead(time.Minute, onTime)
 				clocks.jump(-by, i)
 			}
 		}
@@ -100,7 +100,7 @@ func TestClockJumpOfOneNodeIsIgnored(t *testing.T) {
 
 func TestFollowerFollowsOtherClocks(t *testing.T) {
 	withMachineClocks(t, func(_ *testing.T, fx *fixture, clocks *machineClocks) {
-		clocks.jump(weekend, 0, 1)
+		clocks.jump(weekend, node1, node2)
 		fx.wantAhead(time.Minute, weekend)
 	})
 }
@@ -113,7 +113,7 @@ func TestFollowerStartsWithWrongClock(t *testing.T) {
 			for !fx.nodes[1].Ready() {
 				time.Sleep(time.Millisecond)
 			}
-			fx.wantAhead(0, 0)
+			fx.wantAhead(atOnce, onTime)
 		})
 	}
 }
@@ -129,6 +129,6 @@ func TestFollowerStartsWithoutClockQuorum(t *testing.T) {
 			time.Sleep(time.Millisecond)
 		}
 		follower.SetNeighbours(region.Neighbours{Voters: 3, Others: others, OtherVoters: others})
-		fx.wantAhead(2*time.Second, 0)
+		fx.wantAhead(2*time.Second, onTime)
 	})
 }

@@ -31,8 +31,8 @@ func (st *state) ClockHealth() ClockHealth {
 	return st.clock.health
 }
 
-// judgeSystemClockLocked updates c.health from a vote. An outvoted clock stays so until a majority confirms it.
-func (c *Clock) judgeSystemClockLocked(v *clockVote) {
+// checkSystemClockLocked updates c.health from a vote. An outvoted clock stays so until a majority confirms it.
+func (c *Clock) checkSystemClockLocked(v *clockVote) {
 	if v.system.IsZero() {
 		return
 	}
@@ -45,7 +45,7 @@ func (c *Clock) judgeSystemClockLocked(v *clockVote) {
 		kept = c.systemConfirmed.Add(v.system.Sub(c.systemConfirmed)) // Sub uses the monotonic readings
 	}
 
-	switch clockvote.Judge(clockvote.At(v.system), kept, others, v.quorum()) {
+	switch clockvote.Classify(clockvote.At(v.system), kept, others, v.quorum()) {
 	case clockvote.Confirmed:
 		c.systemConfirmed = v.system
 		c.health.Disputed = ""

@@ -18,20 +18,25 @@ func (fx *fixture) Clocks(ctx context.Context, addr string) (forward.Clocks, err
 		return forward.Clocks{}, errDown
 	}
 	i := fx.index(addr)
-	travel := func() {
+	delay := func() {
 		select {
 		case <-time.After(time.Duration(fx.clockDelay[i].Load())):
 		case <-ctx.Done():
 		}
 	}
-	travel()
+	delay()
 	clocks := fx.nodes[i].Clocks()
-	travel()
+	delay()
 	return clocks, ctx.Err()
 }
 
 // unreachable is a delay that outlasts every request.
 const unreachable = time.Hour
+
+const (
+	node1, node2, node3 = 0, 1, 2
+	onTime, atOnce      = 0, 0
+)
 
 func (fx *fixture) delayClocks(d time.Duration, nodes ...int) {
 	for _, i := range nodes {
@@ -59,13 +64,13 @@ func TestKeptTimeBreaksTie(t *testing.T) {
 	for _, wrong := range []int{0, 1} {
 		for _, by := range []time.Duration{weekend, -weekend} {
 			withMachineClocks(t, func(_ *testing.T, fx *fixture, clocks *machineClocks) {
-				clocks.jump(weekend, 0, 1, 2) // the log's last date is now no help
+				clocks.jump(weekend, node1, node2, node3) // the log's last date is now no help
 				time.Sleep(2 * time.Second)
-				fx.delayClocks(unreachable, 2)
+				fx.delayClocks(unreachable, node3)
 				clocks.jump(by, wrong)
 				time.Sleep(time.Minute)
 				fx.lead(1)
-				fx.wantWrite(1, weekend, time.Second)
+				fx.wantWrite(node2, weekend, time.Second)
 			})
 		}
 	}
@@ -78,10 +83,10 @@ func TestWritesWaitForAgreement(t *testing.T) {
 			clocks.jump(-weekend, wrong)
 			fx := newFixtureWith(t, fixtureConfig{
 				place: place, regions: []string{place.Region}, logger: slog.New(slog.DiscardHandler),
-				regionTime: clocks.source,
-				able:       func(context.Context) (uint32, error) { return 2, nil }, // the leader has a write of its own
+				regionTime:     clocks.source,
+				supportedLevel: func(context.Context) (uint32, error) { return 2, nil }, // the leader writes too
 			})
-			fx.delayClocks(unreachable, 2)
+			fx.delayClocks(unreachable, node3)
 			fx.lead(0)
 			_, _, err := fx.call(1, "CreateKey", "", `{}`)
 			if code(err) != kmsapi.KMSInternalException {
@@ -97,8 +102,8 @@ func TestWritesWaitForAgreement(t *testing.T) {
 			}
 			fx.do(1, "ListKeys", `{}`, nil)
 
-			fx.delayClocks(0, 2)
-			fx.wantWrite(1, 0, time.Second)
+			fx.delayClocks(0, node3)
+			fx.wantWrite(node2, onTime, time.Second)
 			time.Sleep(time.Minute) // the requests from before the repair time out
 			if got := fx.nodes[0].ClockHealth().Undecided; got != "" {
 				t.Errorf("the leader still reports %q", got)
@@ -109,46 +114,46 @@ func TestWritesWaitForAgreement(t *testing.T) {
 
 func TestWriteAfterSleepOverSlowLinks(t *testing.T) {
 	withMachineClocks(t, func(_ *testing.T, fx *fixture, clocks *machineClocks) {
-		fx.delayClocks(4*time.Second, 0, 1, 2)
-		clocks.jump(weekend, 0, 1, 2)
-		fx.wantWrite(0, weekend, 9*time.Second)
+		fx.delayClocks(4*time.Second, node1, node2, node3)
+		clocks.jump(weekend, node1, node2, node3)
+		fx.wantWrite(node1, weekend, 9*time.Second)
 	})
 }
 
 func TestVoteFromBeforeSleepIsVoid(t *testing.T) {
 	withMachineClocks(t, func(_ *testing.T, fx *fixture, clocks *machineClocks) {
-		fx.delayClocks(time.Second, 0, 1, 2)
+		fx.delayClocks(time.Second, node1, node2, node3)
 		fx.lead(1)
 		time.Sleep(1500 * time.Millisecond) // the responses are in flight
-		clocks.jump(weekend, 0, 1, 2)
-		fx.wantWrite(1, weekend, 3*time.Second)
+		clocks.jump(weekend, node1, node2, node3)
+		fx.wantWrite(node2, weekend, 3*time.Second)
 	})
 }
 
 func TestNewLeaderDoesNotWaitForFrozenNode(t *testing.T) {
 	withMachineClocks(t, func(_ *testing.T, fx *fixture, _ *machineClocks) {
-		fx.delayClocks(unreachable, 0)
+		fx.delayClocks(unreachable, node1)
 		fx.lead(1)
-		fx.wantWrite(1, 0, 0)
+		fx.wantWrite(node2, onTime, atOnce)
 	})
 }
 
 // Both clocks of the third node stood still, so it has seen no jump.
 func TestNewLeaderWasPaused(t *testing.T) {
 	withMachineClocks(t, func(_ *testing.T, fx *fixture, clocks *machineClocks) {
-		clocks.jump(weekend, 0, 1)
+		clocks.jump(weekend, node1, node2)
 		time.Sleep(2 * time.Second)
-		fx.delayClocks(unreachable, 0)
+		fx.delayClocks(unreachable, node1)
 		fx.lead(2)
-		fx.wantWrite(2, weekend, time.Second)
+		fx.wantWrite(node3, weekend, time.Second)
 	})
 }
 
 // Regions on one machine must show the same time, or an effect in one is dated before its cause in another.
 func TestVoteAllowsForRoundTrip(t *testing.T) {
 	withMachineClocks(t, func(t *testing.T, fx *fixture, clocks *machineClocks) {
-		fx.delayClocks(40300*time.Microsecond, 0, 1, 2)
-		clocks.jump(weekend, 0, 1, 2)
+		fx.delayClocks(40300*time.Microsecond, node1, node2, node3)
+		clocks.jump(weekend, node1, node2, node3)
 		time.Sleep(2 * time.Second)
 		for range 10 {
 			time.Sleep(100 * time.Microsecond)

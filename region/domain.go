@@ -21,7 +21,7 @@ func (d Domain) Split(entry []byte) (record []byte, secrets []eventlog.Secret, e
 	return codec.SplitEntry(entry)
 }
 
-// Life returns the Region's life (recovery epoch) recorded in state.
+// Life returns the Region's life recorded in state.
 func (d Domain) Life(state rows.Reader) uint64 { return keyengine.NewView(state, d.Place).Life() }
 
 // Decode parses an encoded log record.
@@ -69,9 +69,9 @@ func (d Domain) checkLevel(r rows.Reader, encoded eventlog.Event, e keyengine.Ev
 // Level returns the feature level recorded in the state.
 func (d Domain) Level(r rows.Reader) uint32 { return keyengine.NewView(r, d.Place).Level() }
 
-// Marks reports whether every node, going by the Region's feature level, can read snapshot markers:
+// SupportsMarkers reports whether every node, going by the Region's feature level, can read snapshot markers:
 // small references to on-disk state that replace full Raft snapshots.
-func (d Domain) Marks(r rows.Reader) bool { return d.Level(r) >= levelSnapshotMarkers }
+func (d Domain) SupportsMarkers(r rows.Reader) bool { return d.Level(r) >= levelSnapshotMarkers }
 
 // Newest returns the highest feature level that this binary supports.
 func (d Domain) Newest() uint32 { return keyengine.FeatureLevel }

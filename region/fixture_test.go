@@ -56,11 +56,11 @@ type fixtureConfig struct {
 	generate func(spec string) (primitive.Material, error)
 	// ring, if set, returns node i's key ring, and save persists it. By default all nodes share one
 	// ring.
-	ring func(i int) *keyring.Ring
-	save func(i int) error
-	able func(context.Context) (uint32, error)
-	// opening, if set, stands in for the leader's poll of the nodes' crypto-shredding.
-	opening func(ctx context.Context, seq uint64) ([]string, error)
+	ring           func(i int) *keyring.Ring
+	save           func(i int) error
+	supportedLevel func(context.Context) (uint32, error)
+	// pendingShredders, if set, stands in for the leader's poll of the nodes' crypto-shredding.
+	pendingShredders func(ctx context.Context, seq uint64) ([]string, error)
 	// wrap, if set, decorates each node's log.
 	wrap  func(eventlog.Log) eventlog.Log
 	relay func(replication.Region) region.Relay // nil disables cross-Region replication
@@ -148,8 +148,8 @@ func newFixtureWith(t testing.TB, in fixtureConfig, skew ...time.Duration) *fixt
 			Store: reads, Log: log, Ring: ring, SaveRing: save, Peers: fx,
 			Primitives: builtin.Set(), Generator: generator{fx, i}, Random: rand.Reader, Wall: fx.wall(i),
 			RegionTime: regionTime,
-			Logger:     in.logger, Able: in.able, NewRelay: in.relay, KeyManagers: in.managers.factory(i),
-			Opening: in.opening,
+			Logger:     in.logger, Able: in.supportedLevel, NewRelay: in.relay, KeyManagers: in.managers.factory(i),
+			PendingShredders: in.pendingShredders,
 		}
 		config.Place.DropIn = in.choosable
 		if in.configure != nil {
@@ -179,10 +179,10 @@ func (g generator) Generate(ctx context.Context, _, spec string) (primitive.Mate
 			return primitive.Material{}, ctx.Err()
 		}
 	}
-	made := g.w.generated.Add(1)
+	count := g.w.generated.Add(1)
 	g.w.lastGenerator.Store(int32(g.node))
 	if strings.HasPrefix(spec, "RSA_") {
-		der, err := rsatest.Key(spec, int(made%2))
+		der, err := rsatest.Key(spec, int(count%2))
 		return primitive.NewMaterial(der), err
 	}
 	if g.w.generate != nil {
@@ -332,11 +332,11 @@ func (fx *fixture) Forward(_ context.Context, addr string, c forward.Call) (*for
 	for _, h := range call.Reply {
 		a.Header.Set(h.Name, h.Value)
 	}
-	var fault *kmsapi.Error
+	var apiErr *kmsapi.Error
 	switch {
-	case errors.As(err, &fault):
-		a.Status = fault.StatusCode()
-		a.Body, err = json.Marshal(map[string]string{"__type": fault.Code, "message": fault.Message})
+	case errors.As(err, &apiErr):
+		a.Status = apiErr.StatusCode()
+		a.Body, err = json.Marshal(map[string]string{"__type": apiErr.Code, "message": apiErr.Message})
 	case err == nil && out != nil:
 		a.Body, err = json.Marshal(out)
 	}

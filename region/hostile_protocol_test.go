@@ -105,11 +105,11 @@ func TestHostileAuthorization(t *testing.T) {
 	h := newHostile(t, "us-east-1")
 	body := buildBody(h.validFields("Encrypt"), nil)
 	good := h.sign("Encrypt", body).Header.Get("Authorization")
-	spoiled := []string{"", "x", "Basic dGVzdDp0ZXN0", "Bearer test", good + ",", good[:len(good)-1], strings.ToLower(good), strings.Repeat("A", 60_000), good + "\x00"}
+	malformed := []string{"", "x", "Basic dGVzdDp0ZXN0", "Bearer test", good + ",", good[:len(good)-1], strings.ToLower(good), strings.Repeat("A", 60_000), good + "\x00"}
 	for i := 0; i < len(good); i += 3 {
-		spoiled = append(spoiled, good[:i]+string(rune('a'+i%26))+good[i+1:], good[:i])
+		malformed = append(malformed, good[:i]+string(rune('a'+i%26))+good[i+1:], good[:i])
 	}
-	for _, authorization := range spoiled {
+	for _, authorization := range malformed {
 		if authorization == good {
 			continue
 		}

@@ -64,7 +64,7 @@ func newHostile(t testing.TB, region string) *hostile {
 	open.secret = "" // accept any credential
 	h.fixture = newFixtureWith(t, fixtureConfig{
 		place: keyengine.Place{Partition: partition, Region: region}, regions: regions, logger: logger, generate: generateWithCanary, managers: open,
-		able: func(context.Context) (uint32, error) { return keyengine.FeatureLevel, nil },
+		supportedLevel: func(context.Context) (uint32, error) { return keyengine.FeatureLevel, nil },
 	})
 	authority := attestationtest.NewAuthority(time.Now())
 	roots, err := attestation.ParseRoots(authority.Root())
@@ -177,11 +177,11 @@ func (h *hostile) exchange(r *http.Request) response {
 	h.handler.ServeHTTP(w, r)
 	a := response{status: w.Code, body: w.Body.Bytes()}
 	if w.Code != http.StatusOK {
-		var fault struct {
+		var apiErr struct {
 			Type string `json:"__type"`
 		}
-		if json.Unmarshal(a.body, &fault) == nil {
-			a.code = fault.Type
+		if json.Unmarshal(a.body, &apiErr) == nil {
+			a.code = apiErr.Type
 		}
 	}
 	return a
@@ -253,7 +253,7 @@ func truncate(b []byte) string {
 }
 
 // buildBody returns a JSON request body with the fields in good, overridden by those in instead.
-func buildBody(good map[string]any, instead map[string]json.RawMessage) []byte {
+func buildBody(good map[string]any, overrides map[string]json.RawMessage) []byte {
 	var b bytes.Buffer
 	b.WriteByte('{')
 	member := func(name string, value []byte) {
@@ -263,7 +263,7 @@ func buildBody(good map[string]any, instead map[string]json.RawMessage) []byte {
 		fmt.Fprintf(&b, "%q:%s", name, value)
 	}
 	for name, value := range good {
-		if instead[name] != nil {
+		if overrides[name] != nil {
 			continue
 		}
 		text, err := json.Marshal(value)
@@ -272,7 +272,7 @@ func buildBody(good map[string]any, instead map[string]json.RawMessage) []byte {
 		}
 		member(name, text)
 	}
-	for name, value := range instead {
+	for name, value := range overrides {
 		member(name, value)
 	}
 	b.WriteByte('}')
@@ -326,13 +326,13 @@ func TestHostileMixtures(t *testing.T) {
 	sent := 0
 	for ; (sent < least || time.Now().Before(end)) && !t.Failed(); sent++ {
 		op := ops[source.IntN(len(ops))]
-		instead := map[string]json.RawMessage{}
+		overrides := map[string]json.RawMessage{}
 		for name, shape := range model.fields(op.Name) {
 			if source.IntN(3) == 0 {
-				instead[name] = h.randomValue(source, model, shape)
+				overrides[name] = h.randomValue(source, model, shape)
 			}
 		}
-		body := buildBody(h.validFields(op.Name), instead)
+		body := buildBody(h.validFields(op.Name), overrides)
 		if source.IntN(8) == 0 {
 			body = scramble(source, body)
 		}

@@ -143,13 +143,13 @@ var histories = []string{
 }
 
 const (
-	ownerAccount = "111122223333"
-	guestAccount = "444455556666" // has a grant
+	ownerAccount   = "111122223333"
+	granteeAccount = "444455556666" // has a grant
 
-	ownerRoot   = "arn:aws:iam::" + ownerAccount + ":root"
-	guestRoot   = "arn:aws:iam::" + guestAccount + ":root"
-	trustedUser = "arn:aws:iam::" + ownerAccount + ":user/trusted"
-	barredUser  = "arn:aws:iam::" + ownerAccount + ":user/barred"
+	ownerRoot          = "arn:aws:iam::" + ownerAccount + ":root"
+	granteeAccountRoot = "arn:aws:iam::" + granteeAccount + ":root"
+	trustedUser        = "arn:aws:iam::" + ownerAccount + ":user/trusted"
+	barredUser         = "arn:aws:iam::" + ownerAccount + ":user/barred"
 
 	// interruptedAgent is the User-Agent of the requests that are interrupted. The write Deny denies only those.
 	interruptedAgent = "interrupted"
@@ -185,7 +185,7 @@ accounts:
     users:
       - {name: trusted, policies: [only-app]}
       - {name: barred, policies: [not-app]}
-  - id: "` + guestAccount + `"
+  - id: "` + granteeAccount + `"
 `
 
 func keyPolicy(statements ...string) string {
@@ -198,7 +198,7 @@ var commonFields = fields{
 	"Description":            "new",
 	"EncapsulationAlgorithm": "ML_KEM",
 	"ExpirationModel":        "KEY_MATERIAL_DOES_NOT_EXPIRE",
-	"GranteePrincipal":       guestRoot,
+	"GranteePrincipal":       granteeAccountRoot,
 	"KeyAgreementAlgorithm":  "ECDH",
 	"KeyPairSpec":            "ECC_NIST_P256",
 	"MacAlgorithm":           "HMAC_SHA_256",
@@ -529,7 +529,7 @@ func (c *catalog) variants(op *kmsapi.Operation) []variant {
 		for _, level := range []string{"default", "strong", "eventual"} {
 			variants = append(variants,
 				variant{name: "alias, " + level, consistency: level, fields: byAlias},
-				variant{name: "grant, " + level, consistency: level, caller: guestRoot})
+				variant{name: "grant, " + level, consistency: level, caller: granteeAccountRoot})
 		}
 		if c.kind.iam {
 			variants = append(variants,

@@ -21,15 +21,15 @@ import (
 
 // The next feature level's events are written only after every node supports that level.
 func TestLevelRises(t *testing.T) {
-	var able atomic.Uint32
-	able.Store(keyengine.BaseLevel)
+	var supported atomic.Uint32
+	supported.Store(keyengine.BaseLevel)
 	fx := newFixtureWith(t, fixtureConfig{
 		place: place, regions: []string{place.Region}, logger: slog.New(slog.DiscardHandler),
-		able: func(context.Context) (uint32, error) {
-			if able.Load() == 0 {
+		supportedLevel: func(context.Context) (uint32, error) {
+			if supported.Load() == 0 {
 				return 0, errors.New("a node did not respond")
 			}
-			return able.Load(), nil
+			return supported.Load(), nil
 		},
 	})
 	fx.lead(0)
@@ -43,13 +43,13 @@ func TestLevelRises(t *testing.T) {
 		return *d.KeyMetadata.Description
 	}
 	for _, n := range []uint32{keyengine.BaseLevel, 0} {
-		able.Store(n)
+		supported.Store(n)
 		fx.nodes[0].RaiseLevel(t.Context())
 		if got := describe(); got != "text" || fx.nodes[0].Level() != keyengine.BaseLevel {
 			t.Errorf("before all nodes support the next level: level %d, %q", fx.nodes[0].Level(), got)
 		}
 	}
-	able.Store(keyengine.FeatureLevel + 1) // the other nodes run an even newer release
+	supported.Store(keyengine.FeatureLevel + 1) // the other nodes run an even newer release
 	fx.nodes[0].RaiseLevel(t.Context())
 	if got := describe(); !strings.HasSuffix(got, keyengine.NextMark) || fx.nodes[0].Level() != keyengine.FeatureLevel {
 		t.Errorf("after all nodes support the next level: level %d, %q", fx.nodes[0].Level(), got)

@@ -61,12 +61,12 @@ func newHandoverRegion(t *testing.T, change func(*region.Config)) *handoverRegio
 		change(c)
 	}
 	h.fixture = newFixtureWith(t, fixtureConfig{
-		place:     place,
-		regions:   []string{place.Region},
-		logger:    slog.New(slog.DiscardHandler),
-		able:      func(context.Context) (uint32, error) { return keyengine.FeatureLevel, nil },
-		log:       raftLogs(t, logtest.NewNetwork(func() time.Duration { return 10 * time.Millisecond })),
-		configure: configure,
+		place:          place,
+		regions:        []string{place.Region},
+		logger:         slog.New(slog.DiscardHandler),
+		supportedLevel: func(context.Context) (uint32, error) { return keyengine.FeatureLevel, nil },
+		log:            raftLogs(t, logtest.NewNetwork(func() time.Duration { return 10 * time.Millisecond })),
+		configure:      configure,
 	})
 	until(t.Context(), func() bool { return h.leader() >= 0 })
 	time.Sleep(2 * time.Second)

@@ -19,8 +19,8 @@ type preparation[Input comparable] struct {
 	prepare func(Input) (keyengine.Command, []eventlog.Secret, error)
 }
 
-// A premise returns an error unless a command may be decided on the given state.
-type premise func(*keyengine.View, keyengine.Facts) error
+// A precondition returns an error unless a command may be decided on the given state.
+type precondition func(*keyengine.View, keyengine.Facts) error
 
 // proposePrepared prepares a client's command and commits it. unprepared is the command without what steps add to it.
 //
@@ -45,7 +45,7 @@ func proposePrepared[Reply any, Input comparable](
 			return nil, err
 		}
 	}
-	pr.premise = func(v *keyengine.View, f keyengine.Facts) error {
+	pr.precondition = func(v *keyengine.View, f keyengine.Facts) error {
 		current, err := steps.read(v, f)
 		if err != nil {
 			return err

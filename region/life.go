@@ -8,23 +8,22 @@ import (
 	"github.com/meridian-kms/meridian/keyengine"
 )
 
-// life returns the Region's life, a recovery epoch that increases when the Region loses part of its
-// log. It is the store's initial value unless the log has raised it.
+// life is the store's initial value unless the log has raised it.
 func (st *state) life() uint64 { return max(st.Store.Life(), st.view().Life()) }
 
-// Life returns the Region's life (recovery epoch), as applied on this node.
+// Life returns the Region's life, as applied on this node.
 func (st *state) Life() uint64 { return st.life() }
 
-// beginLife starts a new life (recovery epoch) if the Region's is below Config.LeastLife, or finishes a start that the
+// beginLife starts a new life if the Region's is below Config.MinLife, or finishes a start that the
 // previous leader may have left incomplete. It queues the command as the first of the Raft term, so that no other
 // command runs on state that may have lost writes.
 func (w *writer) beginLife(p *proposer) {
-	command := keyengine.BeginLife{Life: w.LeastLife}
+	command := keyengine.BeginLife{Life: w.MinLife}
 	switch {
-	case w.life() < w.LeastLife:
-		w.Logger.Warn("starting a new life (recovery epoch): "+
+	case w.life() < w.MinLife:
+		w.Logger.Warn("starting a new life: "+
 			"multi-Region keys cannot change until the other Regions respond",
-			"life", w.LeastLife, "before", w.life())
+			"life", w.MinLife, "before", w.life())
 	case w.LastRecord != nil && leavesKeysToRecover(w.LastRecord()):
 		command.Continues = true
 	default:
@@ -44,23 +43,23 @@ func leavesKeysToRecover(record *eventlog.Record) bool {
 
 // continuation returns the proposal that must directly follow the batch's last one, or nil; see keyengine.BeginLife.
 func (b *batch) continuation() *proposal {
-	last := len(b.taken) - 1
+	last := len(b.proposals) - 1
 	rest, ok := b.results[last].reply.(keyengine.BeginLife)
 	if !ok {
 		return nil
 	}
-	return &proposal{command: rest, facts: b.taken[last].facts, done: make(chan outcome, 1)}
+	return &proposal{command: rest, facts: b.proposals[last].facts, done: make(chan outcome, 1)}
 }
 
-// awaitLife waits until this node has applied the start of the life that Config.LeastLife requires.
+// awaitLife waits until this node has applied the start of the life that Config.MinLife requires.
 func (r *Region) awaitLife(ctx context.Context) error {
-	for r.life() < r.LeastLife && ctx.Err() == nil {
+	for r.life() < r.MinLife && ctx.Err() == nil {
 		wake.Sleep(ctx, leaderRetryDelay)
 	}
 	return ctx.Err()
 }
 
-// beginLifeAfter raises this Region's life (recovery epoch) above remembered, the value that a peer
+// beginLifeAfter raises this Region's life above remembered, the value that a peer
 // Region last saw for it. It is used when a peer, rather than an operator, detects that this Region
 // lost part of its log.
 func (r *Region) beginLifeAfter(ctx context.Context, remembered uint64) error {

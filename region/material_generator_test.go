@@ -38,11 +38,11 @@ func TestGeneratorLimitsRSAConcurrency(t *testing.T) {
 		close(aes.release)
 		b := newBoundedGenerator(primitive.NewSet(rsa, aes), nil)
 		b.slots = make(chan struct{}, 2)
-		made := make(chan error, 5)
+		generated := make(chan error, 5)
 		for range 5 {
 			go func() {
 				_, err := b.Generate(t.Context(), "", "RSA_2048")
-				made <- err
+				generated <- err
 			}()
 		}
 		synctest.Wait()
@@ -59,7 +59,7 @@ func TestGeneratorLimitsRSAConcurrency(t *testing.T) {
 		}
 		close(rsa.release)
 		for range 5 {
-			if err := <-made; err != nil {
+			if err := <-generated; err != nil {
 				t.Error(err)
 			}
 		}

@@ -230,9 +230,8 @@ func (r *Region) confirmDestroyed(ctx context.Context) (pending bool) {
 		r.rings.backlog.Store(nil)
 		return false
 	}
-	// Opening lists the nodes that may still be able to open (unwrap) material erased up to this log record.
 	// Unlike Applied, Seq includes a record whose rows have only just become visible.
-	unfinished, err := r.Opening(ctx, r.Store.Seq())
+	unfinished, err := r.PendingShredders(ctx, r.Store.Seq())
 	r.rings.backlog.Store(&ShredBacklog{Materials: len(erased), Nodes: unfinished})
 	if err != nil || len(unfinished) > 0 {
 		return true

@@ -34,7 +34,7 @@ func TestDeletedKeysAreShredded(t *testing.T) {
 		fx := newFixtureWith(t, fixtureConfig{
 			place: place, regions: []string{place.Region}, logger: slog.New(slog.DiscardHandler),
 			ring: func(i int) *keyring.Ring { return d.rings[i] }, save: d.save,
-			able: func(context.Context) (uint32, error) { return keyengine.FeatureLevel, nil },
+			supportedLevel: func(context.Context) (uint32, error) { return keyengine.FeatureLevel, nil },
 		})
 		fx.lead(0)
 		until(soon(t), func() bool { return fx.nodes[0].Level() >= keyengine.Level12 })
@@ -97,8 +97,8 @@ func TestShreddingPollDoesNotCoverLaterDeletion(t *testing.T) {
 		polls, finish := make(chan uint64), make(chan struct{})
 		fx := newFixtureWith(t, fixtureConfig{
 			place: place, regions: []string{place.Region}, logger: slog.New(slog.DiscardHandler),
-			able: func(context.Context) (uint32, error) { return keyengine.FeatureLevel, nil },
-			opening: func(ctx context.Context, seq uint64) ([]string, error) {
+			supportedLevel: func(context.Context) (uint32, error) { return keyengine.FeatureLevel, nil },
+			pendingShredders: func(ctx context.Context, seq uint64) ([]string, error) {
 				select {
 				case polls <- seq:
 					select {
@@ -160,7 +160,7 @@ func TestShreddingBeforeFirstReconciliation(t *testing.T) {
 		fx := newFixtureWith(t, fixtureConfig{
 			place: place, regions: []string{place.Region}, logger: slog.New(slog.DiscardHandler),
 			ring: func(i int) *keyring.Ring { return d.rings[i] }, save: d.save,
-			able: func(context.Context) (uint32, error) { return keyengine.FeatureLevel, nil },
+			supportedLevel: func(context.Context) (uint32, error) { return keyengine.FeatureLevel, nil },
 		})
 		fx.lead(0)
 		until(soon(t), func() bool { return fx.nodes[0].Level() >= keyengine.Level12 })

@@ -32,7 +32,7 @@ type fakeBackend struct {
 	gates      map[int]chan struct{}   // blocks a node's requests until closed
 	plaintexts [][]byte                // plaintexts passed to Encrypt
 	uses       []keymanager.Use
-	made       int
+	created    int
 }
 
 func newFakeBackend() *fakeBackend {
@@ -105,8 +105,8 @@ func (m *fakeManager) NewKey(ctx context.Context) (string, error) {
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.made++
-	id := fmt.Sprint("made-", m.made)
+	m.created++
+	id := fmt.Sprint("made-", m.created)
 	m.keys[id] = true
 	return id, nil
 }
@@ -174,7 +174,7 @@ func newStoreFixture(t testing.TB) (*fixture, *fakeBackend) {
 
 func newStoreFixtureWithLogger(t testing.TB, logger *slog.Logger) (*fixture, *fakeBackend) {
 	ms := newFakeBackend()
-	fx := newFixtureWith(t, fixtureConfig{place: place, regions: []string{place.Region}, logger: logger, managers: ms, able: newestLevel})
+	fx := newFixtureWith(t, fixtureConfig{place: place, regions: []string{place.Region}, logger: logger, managers: ms, supportedLevel: newestLevel})
 	fx.lead(0)
 	until(t.Context(), func() bool { return fx.nodes[0].Level() == keyengine.FeatureLevel })
 	return fx, ms
@@ -223,14 +223,14 @@ func (fx *fixture) externalKey(store, id string) string {
 func (fx *fixture) code(node int, operation, body string) string {
 	fx.t.Helper()
 	_, _, err := fx.call(node, operation, "", body)
-	var fault *kmsapi.Error
-	if err != nil && !errors.As(err, &fault) {
+	var apiErr *kmsapi.Error
+	if err != nil && !errors.As(err, &apiErr) {
 		fx.t.Fatalf("%s returned %v, want success or an API error", operation, err)
 	}
-	if fault == nil {
+	if apiErr == nil {
 		return ""
 	}
-	return fault.Code
+	return apiErr.Code
 }
 
 // As in AWS, the XKS proxy receives the role's ARN when the caller is a role session.
@@ -460,8 +460,8 @@ func TestKeyManagerConcurrencyLimit(t *testing.T) {
 		}()
 	}
 	for range beyond { // only the throttled requests can return before the gate opens
-		var fault *kmsapi.Error
-		if err := <-results; !errors.As(err, &fault) || fault.Code != kmsapi.ThrottlingException {
+		var apiErr *kmsapi.Error
+		if err := <-results; !errors.As(err, &apiErr) || apiErr.Code != kmsapi.ThrottlingException {
 			t.Errorf("with %d requests in flight: got %v, want ThrottlingException", most, err)
 		}
 	}
@@ -522,7 +522,7 @@ func TestCredentialIsWrapped(t *testing.T) {
 	var mu sync.Mutex
 	var seen [][]byte
 	fx := newFixtureWith(t, fixtureConfig{
-		place: place, regions: []string{place.Region}, logger: slog.New(slog.DiscardHandler), managers: ms, able: newestLevel,
+		place: place, regions: []string{place.Region}, logger: slog.New(slog.DiscardHandler), managers: ms, supportedLevel: newestLevel,
 		wrap: func(l eventlog.Log) eventlog.Log {
 			return &spyLog{l, func(entry []byte) { mu.Lock(); seen = append(seen, bytes.Clone(entry)); mu.Unlock() }}
 		},
@@ -572,7 +572,7 @@ func (l secretlessLog) Append(ctx context.Context, entry []byte) (eventlog.Posit
 func TestStoreWithLostCredentialIsListed(t *testing.T) {
 	fx := newFixtureWith(t, fixtureConfig{
 		place: place, regions: []string{place.Region}, logger: slog.New(slog.DiscardHandler), managers: newFakeBackend(),
-		able: newestLevel, wrap: func(l eventlog.Log) eventlog.Log { return secretlessLog{l} },
+		supportedLevel: newestLevel, wrap: func(l eventlog.Log) eventlog.Log { return secretlessLog{l} },
 	})
 	fx.lead(0)
 	until(t.Context(), func() bool { return fx.nodes[0].Level() == keyengine.FeatureLevel })

@@ -98,7 +98,7 @@ func (k imported) importRequest(algorithm, wrapper string, material []byte, more
 func TestImportEverySpec(t *testing.T) {
 	fx := newFixtureWith(t, fixtureConfig{
 		place: place, regions: []string{place.Region}, logger: slog.New(slog.DiscardHandler),
-		able: func(context.Context) (uint32, error) { return keyengine.FeatureLevel, nil },
+		supportedLevel: func(context.Context) (uint32, error) { return keyengine.FeatureLevel, nil },
 	})
 	fx.lead(0)
 	fx.nodes[0].RaiseLevel(t.Context())
@@ -257,11 +257,11 @@ func TestConcurrentImportAndDelete(t *testing.T) {
 	fx := newFixture(t)
 	fx.lead(0)
 	k := fx.external(keyspec.SymmetricDefault, keyspec.EncryptDecrypt)
-	bring := k.importRequest("RSAES_OAEP_SHA_256", "RSA_2048", make([]byte, 32))
+	request := k.importRequest("RSAES_OAEP_SHA_256", "RSA_2048", make([]byte, 32))
 	for round := range 20 {
 		done := make(chan error, 12)
 		for i := range cap(done) {
-			operation, body := "ImportKeyMaterial", bring
+			operation, body := "ImportKeyMaterial", request
 			if i%3 == 2 {
 				operation, body = "DeleteImportedKeyMaterial", input("KeyId", k.id)
 			}

@@ -21,9 +21,9 @@ const (
 var (
 	// errImportToken is returned for any import token that is invalid or belongs to another key.
 	errImportToken = &kmsapi.Error{Code: kmsapi.InvalidImportTokenException}
-	// errWrapped is returned for every failure to unwrap or parse imported material, to avoid a
+	// errUnwrap is returned for every failure to unwrap or parse imported material, to avoid a
 	// padding oracle.
-	errWrapped = &kmsapi.Error{Code: kmsapi.InvalidCiphertextException}
+	errUnwrap = &kmsapi.Error{Code: kmsapi.InvalidCiphertextException}
 )
 
 // importToken is the plaintext of an import token. The field order is the wire format.
@@ -67,7 +67,7 @@ func (im *importer) openImportToken(sealed []byte) (*importToken, primitive.Mate
 }
 
 // openWrapped decrypts imported key material using the token's wrapping algorithm. It returns
-// errWrapped for invalid input; any other error is internal.
+// errUnwrap for invalid input; any other error is internal.
 func (im *importer) openWrapped(t *importToken, private primitive.Material, wrapped []byte) ([]byte, error) {
 	algorithm := t.Algorithm // what the private wrapping key decrypts with
 	switch t.Algorithm {
@@ -83,15 +83,15 @@ func (im *importer) openWrapped(t *importToken, private primitive.Material, wrap
 		var bits int
 		_, err := fmt.Sscanf(t.Wrapper, "RSA_%d", &bits) // Wrapper is the wrapping key's spec
 		if err != nil || len(wrapped) <= bits/8 {
-			return nil, errWrapped
+			return nil, errUnwrap
 		}
 		wrapped, aesWrapped = wrapped[:bits/8], wrapped[bits/8:] // an RSA ciphertext is as long as the modulus
 	}
-	opener, err := im.Primitives.BareEncrypter(t.Wrapper, private)
+	decrypter, err := im.Primitives.BareEncrypter(t.Wrapper, private)
 	if err != nil {
 		return nil, fmt.Errorf("load wrapping key: %w", err)
 	}
-	raw, err := opener.Decrypt(algorithm, wrapped)
+	raw, err := decrypter.Decrypt(algorithm, wrapped)
 	if err == nil && hybrid {
 		kek := raw
 		defer clear(kek)
@@ -99,7 +99,7 @@ func (im *importer) openWrapped(t *importToken, private primitive.Material, wrap
 	}
 	switch {
 	case errors.Is(err, primitive.ErrOpen):
-		return nil, errWrapped
+		return nil, errUnwrap
 	case err != nil:
 		return nil, fmt.Errorf("unwrap imported key material: %w", err)
 	}

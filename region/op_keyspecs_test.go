@@ -167,21 +167,21 @@ func (fx *fixture) signs(id string, a keyspec.Algorithm) {
 
 func (fx *fixture) authenticates(id string, a keyspec.Algorithm) {
 	message := []byte("message")
-	var made kmsapi.GenerateMacResponse
-	fx.do(0, "GenerateMac", input("KeyId", id, "Message", message, "MacAlgorithm", a.Name), &made)
+	var out kmsapi.GenerateMacResponse
+	fx.do(0, "GenerateMac", input("KeyId", id, "Message", message, "MacAlgorithm", a.Name), &out)
 	var verified kmsapi.VerifyMacResponse
-	fx.do(1, "VerifyMac", input("KeyId", id, "Message", message, "MacAlgorithm", a.Name, "Mac", made.Mac), &verified)
+	fx.do(1, "VerifyMac", input("KeyId", id, "Message", message, "MacAlgorithm", a.Name, "Mac", out.Mac), &verified)
 	if !*verified.MacValid {
 		fx.t.Errorf("%s: MacValid = false, want true", a.Name)
 	}
 	if got, want := *verified.MacAlgorithm, kmsapi.MacAlgorithmSpec(a.Name); got != want {
 		fx.t.Errorf("MacAlgorithm = %v, want %v", got, want)
 	}
-	for _, mac := range [][]byte{made.Mac[1:], append([]byte{made.Mac[0] ^ 1}, made.Mac[1:]...)} {
+	for _, mac := range [][]byte{out.Mac[1:], append([]byte{out.Mac[0] ^ 1}, out.Mac[1:]...)} {
 		fx.wantError(kmsapi.KMSInvalidMacException, "VerifyMac", input("KeyId", id, "Message", message, "MacAlgorithm", a.Name, "Mac", mac))
 	}
 	fx.wantError(kmsapi.DryRunOperationException, "GenerateMac", input("KeyId", id, "Message", message, "MacAlgorithm", a.Name, "DryRun", true))
-	fx.wantError(kmsapi.DryRunOperationException, "VerifyMac", input("KeyId", id, "Message", message, "MacAlgorithm", a.Name, "Mac", made.Mac, "DryRun", true))
+	fx.wantError(kmsapi.DryRunOperationException, "VerifyMac", input("KeyId", id, "Message", message, "MacAlgorithm", a.Name, "Mac", out.Mac, "DryRun", true))
 }
 
 func (fx *fixture) agrees(id string, spec keyspec.Spec, a keyspec.Algorithm) {
@@ -235,8 +235,8 @@ func (fx *fixture) agrees(id string, spec keyspec.Spec, a keyspec.Algorithm) {
 func (fx *fixture) encapsulates(id string, spec keyspec.Spec, a keyspec.Algorithm) {
 	other := fx.key(spec.Name, keyspec.Encapsulation)
 	fx.syncNodes()
-	var made kmsapi.EncapsulateResponse
-	fx.do(0, "Encapsulate", input("KeyId", id, "EncapsulationAlgorithm", a.Name), &made)
+	var out kmsapi.EncapsulateResponse
+	fx.do(0, "Encapsulate", input("KeyId", id, "EncapsulationAlgorithm", a.Name), &out)
 	open := func(id string, ciphertext []byte) []byte {
 		var out kmsapi.DecapsulateResponse
 		fx.do(1, "Decapsulate", input("KeyId", id, "EncapsulationAlgorithm", a.Name, "SharedSecretCiphertextBlob", ciphertext), &out)
@@ -251,20 +251,20 @@ func (fx *fixture) encapsulates(id string, spec keyspec.Spec, a keyspec.Algorith
 		}
 		return out.SharedSecret
 	}
-	if !bytes.Equal(open(id, made.SharedSecretCiphertextBlob), made.SharedSecret) || *made.EncapsulationAlgorithm != "ML_KEM" {
+	if !bytes.Equal(open(id, out.SharedSecretCiphertextBlob), out.SharedSecret) || *out.EncapsulationAlgorithm != "ML_KEM" {
 		fx.t.Error("the two sides differ")
 	}
 	// Decapsulating under the wrong key yields a different but deterministic secret (implicit
 	// rejection, FIPS 203).
-	rejected := open(other, made.SharedSecretCiphertextBlob)
-	if bytes.Equal(rejected, made.SharedSecret) || !bytes.Equal(rejected, open(other, made.SharedSecretCiphertextBlob)) {
+	rejected := open(other, out.SharedSecretCiphertextBlob)
+	if bytes.Equal(rejected, out.SharedSecret) || !bytes.Equal(rejected, open(other, out.SharedSecretCiphertextBlob)) {
 		fx.t.Error("implicit rejection returned the real secret or was not deterministic")
 	}
 	request := []any{"KeyId", id, "EncapsulationAlgorithm", a.Name, "DryRun", true}
 	fx.wantError(kmsapi.DryRunOperationException, "Encapsulate", input(request...))
-	fx.wantError(kmsapi.DryRunOperationException, "Decapsulate", input(append(request, "SharedSecretCiphertextBlob", made.SharedSecretCiphertextBlob)...))
-	fx.wantError(kmsapi.InvalidCiphertextException, "Decapsulate", input(append(request, "SharedSecretCiphertextBlob", made.SharedSecretCiphertextBlob[1:])...))
-	fx.wantError(kmsapi.InvalidCiphertextException, "Decapsulate", input(append(request[:4:4], "SharedSecretCiphertextBlob", append(made.SharedSecretCiphertextBlob, 0))...))
+	fx.wantError(kmsapi.DryRunOperationException, "Decapsulate", input(append(request, "SharedSecretCiphertextBlob", out.SharedSecretCiphertextBlob)...))
+	fx.wantError(kmsapi.InvalidCiphertextException, "Decapsulate", input(append(request, "SharedSecretCiphertextBlob", out.SharedSecretCiphertextBlob[1:])...))
+	fx.wantError(kmsapi.InvalidCiphertextException, "Decapsulate", input(append(request[:4:4], "SharedSecretCiphertextBlob", append(out.SharedSecretCiphertextBlob, 0))...))
 }
 
 // x25519 returns an X25519 public key, a curve that no KMS key spec uses.

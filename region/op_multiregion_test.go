@@ -59,11 +59,11 @@ func TestRelaySeesOnlyMultiRegionKeys(t *testing.T) {
 // precheckRelay is a fake Relay that calls a function in place of asking the other Region.
 type precheckRelay struct {
 	recordingRelay
-	ask func() *kmsapi.Error
+	onConsent func() *kmsapi.Error
 }
 
 func (r *precheckRelay) Consent(context.Context, string, replication.ConsentRequest) (bool, *kmsapi.Error) {
-	return false, r.ask()
+	return false, r.onConsent()
 }
 
 // A request's earlier attempt can commit while its retry waits for the replica Region, which then reports
@@ -83,13 +83,13 @@ func TestRetryIsNotRejectedForItsOwnReplica(t *testing.T) {
 		return err
 	}
 	exists := kmsapi.Errorf(kmsapi.AlreadyExistsException, "The replica exists.")
-	relay.ask = func() *kmsapi.Error { return exists }
+	relay.onConsent = func() *kmsapi.Error { return exists }
 	if err := replicate(); !errors.Is(err, exists) {
 		t.Fatalf("before any attempt committed: got %v, want the replica Region's rejection", err)
 	}
 
-	relay.ask = func() *kmsapi.Error {
-		relay.ask = func() *kmsapi.Error { return nil }
+	relay.onConsent = func() *kmsapi.Error {
+		relay.onConsent = func() *kmsapi.Error { return nil }
 		if err := replicate(); err != nil {
 			t.Errorf("the earlier attempt failed: %v", err)
 		}
@@ -102,7 +102,7 @@ func TestRetryIsNotRejectedForItsOwnReplica(t *testing.T) {
 
 // Only a rejection that rests on the target's last status can be overruled, so no other may reach the target.
 func TestFinalRejectionSkipsPrecheck(t *testing.T) {
-	relay := &precheckRelay{ask: func() *kmsapi.Error {
+	relay := &precheckRelay{onConsent: func() *kmsapi.Error {
 		t.Error("the target Region got a precheck, want none")
 		return nil
 	}}

@@ -18,11 +18,11 @@ import (
 // agreeingRelay is a fake Relay whose peer agrees to every precheck.
 type agreeingRelay struct {
 	recordingRelay
-	asked func(replication.ConsentRequest)
+	onConsent func(replication.ConsentRequest)
 }
 
 func (r *agreeingRelay) Consent(_ context.Context, _ string, q replication.ConsentRequest) (bool, *kmsapi.Error) {
-	r.asked(q)
+	r.onConsent(q)
 	return true, nil
 }
 
@@ -30,7 +30,7 @@ func (*agreeingRelay) Lag() []relay.Lag { return nil }
 
 func TestPrecheckNamesKey(t *testing.T) {
 	var got replication.ConsentRequest
-	peer := &agreeingRelay{asked: func(q replication.ConsentRequest) { got = q }}
+	peer := &agreeingRelay{onConsent: func(q replication.ConsentRequest) { got = q }}
 	fx := newFixtureWith(t, fixtureConfig{
 		place: place, regions: []string{place.Region, "eu-west-1"}, logger: slog.New(slog.DiscardHandler),
 		relay: func(replication.Region) region.Relay { return peer },
@@ -62,7 +62,7 @@ func TestStatusArrivesDuringTrialRun(t *testing.T) {
 func promoteWithStatusAtRead(t *testing.T, n int) (arrived bool) {
 	var beforeRead func(row string)
 	var primary replication.Region
-	peer := &agreeingRelay{asked: func(replication.ConsentRequest) { beforeRead = nil }}
+	peer := &agreeingRelay{onConsent: func(replication.ConsentRequest) { beforeRead = nil }}
 	fx := newFixtureWith(t, fixtureConfig{
 		place: place, regions: []string{place.Region, "eu-west-1"}, logger: slog.New(slog.DiscardHandler),
 		relay: func(r replication.Region) region.Relay {

@@ -33,11 +33,11 @@ func TestSeedIsIdempotent(t *testing.T) {
 			Description: new("seeded"), KeySpec: new(kmsapi.KeySpec("HMAC_256")), KeyUsage: new(kmsapi.KeyUsageType("GENERATE_VERIFY_MAC")),
 		},
 	}
-	if made, err := fx.nodes[0].Seed(t.Context(), seedCall("s-1"), key); !made || err != nil {
-		t.Fatalf("Seed returned %t, %v", made, err)
+	if created, err := fx.nodes[0].Seed(t.Context(), seedCall("s-1"), key); !created || err != nil {
+		t.Fatalf("Seed returned %t, %v", created, err)
 	}
-	if made, err := fx.nodes[0].Seed(t.Context(), seedCall("s-1"), key); !made || err != nil {
-		t.Errorf("the retry of that request returned %t, %v", made, err)
+	if created, err := fx.nodes[0].Seed(t.Context(), seedCall("s-1"), key); !created || err != nil {
+		t.Errorf("the retry of that request returned %t, %v", created, err)
 	}
 	var mac kmsapi.GenerateMacResponse
 	fx.do(1, "GenerateMac", input("KeyId", seededID, "Message", []byte("m"), "MacAlgorithm", "HMAC_SHA_256"), &mac)
@@ -47,8 +47,8 @@ func TestSeedIsIdempotent(t *testing.T) {
 		t.Error("the key does not have the material that was given")
 	}
 	fx.do(0, "UpdateKeyDescription", input("KeyId", seededID, "Description", "changed since"), nil)
-	if made, err := fx.nodes[0].Seed(t.Context(), seedCall("s-2"), key); made || err != nil {
-		t.Errorf("second Seed returned %t, %v", made, err)
+	if created, err := fx.nodes[0].Seed(t.Context(), seedCall("s-2"), key); created || err != nil {
+		t.Errorf("second Seed returned %t, %v", created, err)
 	}
 	var described kmsapi.DescribeKeyResponse
 	fx.do(2, "DescribeKey", input("KeyId", seededID), &described)
@@ -64,8 +64,8 @@ func TestSeedGeneratesMaterial(t *testing.T) {
 	fx := newFixture(t)
 	fx.lead(0)
 	key := region.SeedKey{KeyID: seededMR, Request: &kmsapi.CreateKeyRequest{MultiRegion: new(true)}}
-	if made, err := fx.nodes[0].Seed(t.Context(), seedCall("s-1"), key); !made || err != nil {
-		t.Fatalf("Seed returned %t, %v", made, err)
+	if created, err := fx.nodes[0].Seed(t.Context(), seedCall("s-1"), key); !created || err != nil {
+		t.Fatalf("Seed returned %t, %v", created, err)
 	}
 	var sealed kmsapi.EncryptResponse
 	fx.do(0, "Encrypt", input("KeyId", seededMR, "Plaintext", []byte("x")), &sealed)
@@ -88,8 +88,8 @@ func TestInvalidSeeds(t *testing.T) {
 	} {
 		recorded := false
 		fx.nodes[0].Record = func(c audit.Call) { recorded = c.Fault != nil && c.Output == nil }
-		if made, err := fx.nodes[0].Seed(t.Context(), seedCall(name), key); made || code(err) != kmsapi.ValidationException || !recorded {
-			t.Errorf("%s: created %t, audited as a failure %t, %v", name, made, recorded, err)
+		if created, err := fx.nodes[0].Seed(t.Context(), seedCall(name), key); created || code(err) != kmsapi.ValidationException || !recorded {
+			t.Errorf("%s: created %t, audited as a failure %t, %v", name, created, recorded, err)
 		}
 	}
 }

@@ -42,8 +42,8 @@ func newLeasedFixture(t *testing.T, edits ...func(*region.Config)) *fixture {
 	}
 	fx := newFixtureWith(t, fixtureConfig{
 		place: place, regions: []string{place.Region}, logger: slog.New(slog.DiscardHandler),
-		able:      func(context.Context) (uint32, error) { return keyengine.FeatureLevel, nil },
-		configure: addLeases,
+		supportedLevel: func(context.Context) (uint32, error) { return keyengine.FeatureLevel, nil },
+		configure:      addLeases,
 	})
 	fx.lead(0)
 	fx.nodes[0].RaiseLevel(t.Context())

@@ -43,9 +43,9 @@ func TestSecondCandidateRunsAfterLostElection(t *testing.T) {
 			Members: func() ([]lease.Member, bool) {
 				return []lease.Member{{ID: "n1", Voter: true}, {ID: "n2", Voter: true}, {ID: "n3", Voter: true}}, true
 			},
-			Dial:     func(context.Context, string) (net.Conn, error) { return near, nil },
-			Gone:     func(context.Context, string) bool { return true },
-			Campaign: func() { campaigned = true },
+			Dial:      func(context.Context, string) (net.Conn, error) { return near, nil },
+			HasExited: func(context.Context, string) bool { return true },
+			Campaign:  func() { campaigned = true },
 		}
 		r.wg.Go(func() { r.holdLease(t.Context(), lease.NewLessee(0)) })
 
@@ -106,9 +106,9 @@ func TestFormerLeaderAwaitsOnlyLiveSuccessor(t *testing.T) {
 				{ID: "n1", Voter: true}, {ID: "n2", Voter: true}, {ID: "n3", Voter: true}, {ID: "read replica"},
 			}
 			r.Leases = &Leases{
-				ID:      "n1",
-				Members: func() ([]lease.Member, bool) { return members, true },
-				Gone:    func(_ context.Context, id string) bool { return id != "n1" && id != test.running },
+				ID:        "n1",
+				Members:   func() ([]lease.Member, bool) { return members, true },
+				HasExited: func(_ context.Context, id string) bool { return id != "n1" && id != test.running },
 			}
 
 			began := time.Now()

@@ -78,7 +78,7 @@ func (p *pastState) run(
 func (w *writer) decideInPast(call *kmsapi.Call, pr *proposal) error {
 	pr.facts = w.facts(call)
 	pr.facts.HandoffTimeout = w.handoffTimeout()
-	if err := pr.checkPremise(w.view()); err != nil {
+	if err := pr.checkPrecondition(w.view()); err != nil {
 		return err
 	}
 	if _, err := keyengine.Decide(w.view(), pr.facts, pr.command); err != nil {

@@ -47,12 +47,12 @@ const (
 
 // cacheFixture holds one key with grants, and a row cache over that state.
 type cacheFixture struct {
-	t      *rapid.T
-	state  *trackedState
-	cache  *region.RowCache
-	key    keyengine.Ref
-	grants []string
-	made   int
+	t       *rapid.T
+	state   *trackedState
+	cache   *region.RowCache
+	key     keyengine.Ref
+	grants  []string
+	created int
 }
 
 func newCacheFixture(t *rapid.T) *cacheFixture {
@@ -86,8 +86,8 @@ func facts(a *keyengine.AuthRequest) keyengine.Facts {
 	return keyengine.Facts{Now: 1_000_000, Caller: kmsapi.Principal{Account: cacheAccount, ARN: granteeRoot}, Asker: a}
 }
 
-// drawContext generates a small encryption context whose keys may differ only in case.
-func drawContext(t *rapid.T) map[string]string {
+// generateContext generates a small encryption context whose keys may differ only in case.
+func generateContext(t *rapid.T) map[string]string {
 	return rapid.MapOfN(rapid.SampledFrom([]string{"a", "A", "b", "c"}), rapid.SampledFrom([]string{"1", "2"}), 0, 3).Draw(t, "context")
 }
 
@@ -99,7 +99,7 @@ func (fx *cacheFixture) grantRequest() *kmsapi.CreateGrantRequest {
 	if len(in.Operations) == 1 && in.Operations[0] == "CreateGrant" { // a grant may not allow only CreateGrant
 		in.Operations = append(in.Operations, "Encrypt")
 	}
-	switch context := drawContext(fx.t); {
+	switch context := generateContext(fx.t); {
 	case len(context) == 0:
 	case rapid.Bool().Draw(fx.t, "equals"):
 		in.Constraints = &kmsapi.GrantConstraints{EncryptionContextEquals: context}
@@ -110,8 +110,8 @@ func (fx *cacheFixture) grantRequest() *kmsapi.CreateGrantRequest {
 }
 
 func (fx *cacheFixture) grant(state rows.Writer) {
-	fx.made++
-	sum := sha256.Sum256(fmt.Append(nil, fx.made)) // hash, so that ID order differs from creation order
+	fx.created++
+	sum := sha256.Sum256(fmt.Append(nil, fx.created)) // hash, so that ID order differs from creation order
 	id := hex.EncodeToString(sum[:])
 	fx.decide(state, keyengine.CreateGrant{Request: fx.grantRequest(), GrantID: id})
 	if state == rows.Writer(fx.state) {
@@ -168,7 +168,7 @@ type authQuery struct {
 }
 
 func (fx *cacheFixture) query() authQuery {
-	q := authQuery{op: rapid.SampledFrom([]string{"Encrypt", "Decrypt", "DescribeKey", "CreateGrant", "EnableKey"}).Draw(fx.t, "op"), context: drawContext(fx.t), child: fx.grantRequest()}
+	q := authQuery{op: rapid.SampledFrom([]string{"Encrypt", "Decrypt", "DescribeKey", "CreateGrant", "EnableKey"}).Draw(fx.t, "op"), context: generateContext(fx.t), child: fx.grantRequest()}
 	q.who = rapid.SampledFrom([]policy.Principal{
 		{Kind: policy.User, Account: cacheAccount, ARN: granteeUser},
 		{Kind: policy.RoleSession, Account: cacheAccount, ARN: granteeOne, Role: granteeRole},
@@ -325,16 +325,16 @@ func TestRowCacheInvalidationRace(t *testing.T) {
 func TestRowCacheIsBounded(t *testing.T) {
 	cache := region.NewRowCache(new(rows.Memory), place)
 	view := keyengine.NewestView(new(rows.Memory), place, cache)
-	least, fell := 0, false
+	least, shrank := 0, false
 	for n := range 150_000 {
 		view.Family(keyengine.Ref{Account: cacheAccount, KeyID: fmt.Sprint(n)})
 		size, most := cache.DecodedBytes()
 		if size > most {
 			t.Fatalf("%d bytes of %d are cached", size, most)
 		}
-		fell, least = fell || size < least, size
+		shrank, least = shrank || size < least, size
 	}
-	if !fell {
+	if !shrank {
 		t.Error("the bound was never reached: the test shows nothing")
 	}
 }
@@ -344,9 +344,9 @@ func TestRowCacheIsBounded(t *testing.T) {
 func TestGrantCacheIsLinearizable(t *testing.T) {
 	fx := newFixture(t)
 	fx.lead(0)
-	var made kmsapi.CreateKeyResponse
-	fx.do(0, "CreateKey", `{}`, &made)
-	key := *made.KeyMetadata.KeyId
+	var created kmsapi.CreateKeyResponse
+	fx.do(0, "CreateKey", `{}`, &created)
+	key := *created.KeyMetadata.KeyId
 	caller := &identity.Caller{Who: policy.Principal{Kind: policy.User, Account: "000000000000", ARN: benchUser, UserName: "alice"}}
 	encrypt := func(context string) error {
 		call := &kmsapi.Call{

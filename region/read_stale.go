@@ -120,10 +120,10 @@ func (r *Region) probe(
 	return []stale.Alternative{}
 }
 
-// noteSettled records that DescribeKey has reported a multi-Region key as no longer Creating or
+// noteStableState records that DescribeKey has reported a multi-Region key as no longer Creating or
 // Updating. AWS advises clients to wait for that response, so later stale reads must not show those
 // states again.
-func (r *Region) noteSettled(call *kmsapi.Call, out any) {
+func (r *Region) noteStableState(call *kmsapi.Call, out any) {
 	described, ok := out.(*kmsapi.DescribeKeyResponse)
 	if !ok || !arn.IsMultiRegion(*described.KeyMetadata.KeyId) {
 		return
@@ -133,7 +133,7 @@ func (r *Region) noteSettled(call *kmsapi.Call, out any) {
 		return
 	}
 	if s, err := ParseSession(call.ResponseHeader(HeaderSession)); err == nil {
-		r.Journal.Settle(keyengine.Ref{Account: *m.AWSAccountId, KeyID: *m.KeyId}, s.Seq)
+		r.Journal.MarkStable(keyengine.Ref{Account: *m.AWSAccountId, KeyID: *m.KeyId}, s.Seq)
 	}
 }
 
@@ -227,8 +227,8 @@ func (w *rewinder) undoNextChange() (change stale.Alternative, ok bool) {
 			w.undo()
 			continue
 		}
-		causes, settled := w.transitions(e)
-		if settled {
+		causes, stable := w.transitions(e)
+		if stable {
 			break
 		}
 		w.undo()
@@ -270,7 +270,7 @@ func accountOf(s keyengine.Subject) string {
 // include a ReplicateKey or UpdatePrimaryRegion that e advances without naming it, as when e applies a
 // message from another Region. settled is true if DescribeKey has already reported one of those two as
 // complete, so that e may no longer be hidden.
-func (w *rewinder) transitions(e *journal.Entry) (causes []string, settled bool) {
+func (w *rewinder) transitions(e *journal.Entry) (causes []string, stable bool) {
 	causes = slices.Clone(e.Operations)
 	for _, key := range e.MultiRegionKeys() {
 		cause := w.multiRegionOperation(e, key.Ref)
@@ -280,9 +280,9 @@ func (w *rewinder) transitions(e *journal.Entry) (causes []string, settled bool)
 		if !slices.Contains(causes, cause) {
 			causes = append(causes, cause)
 		}
-		settled = settled || key.Settled.Load()
+		stable = stable || key.Stable.Load()
 	}
-	return causes, settled
+	return causes, stable
 }
 
 // multiRegionOperation compares a multi-Region key before and after e, the next log record to undo. It returns

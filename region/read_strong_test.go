@@ -141,10 +141,10 @@ func (s *strongLoad) call(client string, i int, operation, text, body string) {
 	}
 	out, _, err := s.w.callAt(i, operation, "strong", body)
 	e.End = s.clock.Add(1)
-	var fault *kmsapi.Error
+	var apiErr *kmsapi.Error
 	switch {
-	case errors.As(err, &fault):
-		e.Outcome, e.Code = history.Unknown, fault.Code // any error here is transient, so the outcome is unknown
+	case errors.As(err, &apiErr):
+		e.Outcome, e.Code = history.Unknown, apiErr.Code // any error here is transient, so the outcome is unknown
 	case err != nil:
 		s.t.Error(err)
 	case operation == "DescribeKey":

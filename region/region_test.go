@@ -18,9 +18,9 @@ import (
 )
 
 func code(err error) string {
-	var fault *kmsapi.Error
-	if errors.As(err, &fault) {
-		return fault.Code
+	var apiErr *kmsapi.Error
+	if errors.As(err, &apiErr) {
+		return apiErr.Code
 	}
 	return fmt.Sprint(err)
 }

@@ -11,11 +11,12 @@ import (
 // A signature can be reused for two seconds, or for longer with the same request ID. The cache is
 // bounded, and evicted signatures are still rejected.
 func TestReplayCache(t *testing.T) {
+	const atStart = 0
 	var s replayCache
 	start := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 	sign := func(n int) string { return fmt.Sprintf("%032x%032x", n, 0) }
-	call := func(n int, made, after time.Duration, request string) bool {
-		return s.admit(&kmsapi.Call{Signature: sign(n), RequestID: request, SignedAt: start.Add(made)}, start.Add(after)) == nil
+	call := func(n int, signedAt, after time.Duration, request string) bool {
+		return s.admit(&kmsapi.Call{Signature: sign(n), RequestID: request, SignedAt: start.Add(signedAt)}, start.Add(after)) == nil
 	}
 	for _, tt := range []struct {
 		name    string
@@ -31,7 +32,7 @@ func TestReplayCache(t *testing.T) {
 		{"another", 2, 4 * time.Second, "4", true},
 		{"replay minutes later", 1, 4 * time.Minute, "5", false},
 	} {
-		if got := call(tt.n, 0, tt.after, tt.request); got != tt.good {
+		if got := call(tt.n, atStart, tt.after, tt.request); got != tt.good {
 			t.Errorf("%s: accepted = %t, want %t", tt.name, got, tt.good)
 		}
 	}
@@ -39,13 +40,13 @@ func TestReplayCache(t *testing.T) {
 		t.Error("unsigned request was rejected")
 	}
 	for i := range maxSignatures + 10 {
-		made := time.Duration(i%300) * time.Second
-		call(10+i, made, 5*time.Minute, "6")
+		signedAt := time.Duration(i%300) * time.Second
+		call(10+i, signedAt, 5*time.Minute, "6")
 	}
 	if s.count > maxSignatures {
 		t.Errorf("%d signatures are remembered", s.count)
 	}
-	if call(1, 0, 5*time.Minute, "7") {
+	if call(1, atStart, 5*time.Minute, "7") {
 		t.Error("evicted signature was accepted again")
 	}
 	var flooded replayCache

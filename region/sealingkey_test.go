@@ -104,8 +104,8 @@ func soon(t testing.TB) context.Context {
 	return ctx
 }
 
-// step repeatedly triggers the leader's sealing key check until ring reaches step want.
-func (fx *fixture) step(leader int, ring *keyring.Ring, want uint64) {
+// awaitSealingStep repeatedly triggers the leader's sealing key check until ring reaches step want.
+func (fx *fixture) awaitSealingStep(leader int, ring *keyring.Ring, want uint64) {
 	until(soon(fx.t), func() bool {
 		fx.nodes[leader].StepSealingKey(fx.t.Context())
 		return ring.SealingStep() >= want
@@ -121,9 +121,9 @@ func TestSealingKeysAdvance(t *testing.T) {
 		fx.lead(0)
 		fx.nodes[0].StepSealingKey(t.Context()) // a no-op while the log is empty
 		fx.key("SYMMETRIC_DEFAULT", "ENCRYPT_DECRYPT")
-		steps := func(leader int, want uint64) {
+		wantStep := func(leader int, want uint64) {
 			t.Helper()
-			fx.step(leader, d.rings[leader], want)
+			fx.awaitSealingStep(leader, d.rings[leader], want)
 			for i, ring := range d.rings {
 				until(soon(t), func() bool { return ring.SealingStep() >= want })
 				until(soon(t), func() bool { return d.load(i).SealingStep() >= want })
@@ -132,20 +132,20 @@ func TestSealingKeysAdvance(t *testing.T) {
 				}
 			}
 		}
-		steps(0, 0)
+		wantStep(node1, 0)
 		if err := fx.nodes[0].AdvanceClock(t.Context(), 90*24*time.Hour.Milliseconds()); err != nil {
 			t.Fatal(err)
 		}
-		steps(0, 0) // AdvanceClock must not ratchet the sealing key
+		wantStep(node1, 0) // AdvanceClock must not ratchet the sealing key
 		fx.later(25*time.Hour, 1)
-		steps(1, 1)
+		wantStep(node2, 1)
 		seq := fx.nodes[1].Store.Seq()
-		steps(1, 1)
+		wantStep(node2, 1)
 		if fx.nodes[1].Store.Seq() != seq {
 			t.Error("a step was logged twice")
 		}
 		fx.later(96*time.Hour, 2)
-		steps(2, 5)
+		wantStep(node3, 5)
 		for i, memory := range d.rings {
 			for _, ring := range []*keyring.Ring{memory, d.load(i)} {
 				if _, err := ring.SealingKey(2); !errors.Is(err, keyring.ErrErased) {
@@ -169,7 +169,7 @@ func TestSealingKeyAfterCrash(t *testing.T) {
 		fx.key("SYMMETRIC_DEFAULT", "ENCRYPT_DECRYPT")
 		d.setBroken(2, true)
 		fx.later(121*time.Hour, 1)
-		fx.step(1, d.rings[2], 5)
+		fx.awaitSealingStep(node2, d.rings[node3], 5)
 		want, err := d.rings[2].SealingKey(5)
 		if err != nil {
 			t.Fatal(err)
@@ -212,7 +212,7 @@ func TestSealingKeyAheadOfLogKeepsRotating(t *testing.T) {
 		for day := 1; day <= 10; day++ {
 			leader, before := day%3, d.rings[day%3].SealingStep()
 			fx.later(24*time.Hour, leader)
-			fx.step(leader, d.rings[leader], before+1)
+			fx.awaitSealingStep(leader, d.rings[leader], before+1)
 			fx.nodes[leader].StepSealingKey(t.Context())
 			synctest.Wait()
 			if steps := d.rings[leader].SealingStep() - before; steps == 0 || (day > 1 && steps > 1) {

@@ -69,7 +69,7 @@ func measureSize(t *testing.T, c *regiontest.LargeRegion, dir string) string {
 		done <- size
 	}()
 	var size int64
-	beside := c.Writes(func(int) bool {
+	concurrent := c.Writes(func(int) bool {
 		select {
 		case size = <-done:
 			return false
@@ -92,8 +92,8 @@ func measureSize(t *testing.T, c *regiontest.LargeRegion, dir string) string {
 		keys, at.Seq, disk>>20, quiet.Creating.At(0.5), quiet.Creating.At(0.99),
 		size>>20, rounded(took), memory, rounded(restored[0].took), restored[0].memory, rounded(restored[1].took), restored[1].memory, rounded(opened.took), opened.memory,
 		quiet.Applying.At(0.5), quiet.Applying.At(0.99), quiet.Applying.At(1), len(quiet.Applying),
-		beside.Applying.At(0.5), beside.Applying.At(0.99), beside.Applying.At(1), len(beside.Applying),
-		float64(beside.Applying.At(0.99))/float64(quiet.Applying.At(0.99)))
+		concurrent.Applying.At(0.5), concurrent.Applying.At(0.99), concurrent.Applying.At(1), len(concurrent.Applying),
+		float64(concurrent.Applying.At(0.99))/float64(quiet.Applying.At(0.99)))
 }
 
 func openStore(t *testing.T, c statedb.Config) statedb.Store {

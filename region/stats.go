@@ -23,7 +23,7 @@ type Stats struct {
 	Staleness time.Duration // upper bound on the age of the applied state, or Never
 	Life      uint64
 	Queued    int    // commands in the proposer's queue; 0 on a follower
-	TurnedOff uint64 // total commands throttled because the queue was full
+	Throttled uint64 // commands rejected because the queue was full
 	Uses      int    // keys with usage not yet reported to the leader
 	Materials int    // unwrapped key materials in the cache
 }
@@ -34,7 +34,7 @@ func (r *Region) Stats() Stats {
 		Ready:     r.Ready(),
 		Staleness: r.staleness(),
 		Life:      r.life(),
-		TurnedOff: r.throttled.Load(),
+		Throttled: r.throttled.Load(),
 		Uses:      r.usage.count(),
 		Materials: r.materials.size(),
 	}

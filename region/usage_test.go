@@ -75,9 +75,9 @@ func testCryptographyRecordsUsage(t *testing.T) {
 
 	kem := fx.key("ML_KEM_768", keyspec.Encapsulation)
 	fx.syncNodes()
-	var made kmsapi.EncapsulateResponse
-	fx.uses(1, "Encapsulate", input("KeyId", kem, "EncapsulationAlgorithm", "ML_KEM"), &made, kem)
-	fx.uses(2, "Decapsulate", input("KeyId", kem, "EncapsulationAlgorithm", "ML_KEM", "SharedSecretCiphertextBlob", made.SharedSecretCiphertextBlob), nil, kem)
+	var encapsulated kmsapi.EncapsulateResponse
+	fx.uses(1, "Encapsulate", input("KeyId", kem, "EncapsulationAlgorithm", "ML_KEM"), &encapsulated, kem)
+	fx.uses(2, "Decapsulate", input("KeyId", kem, "EncapsulationAlgorithm", "ML_KEM", "SharedSecretCiphertextBlob", encapsulated.SharedSecretCiphertextBlob), nil, kem)
 
 	_, _, of := fx.lastUse(0, data)
 	_, _, also := fx.lastUse(0, other)

@@ -20,12 +20,12 @@
 //	PUT  /v1/lag/exempt        LagExemption
 //	GET  /v1/events            JSON Lines of Event; query: key, from (seq), follow=1
 //	GET  /v1/records           JSON Lines of Record, the raw event log; query: from (seq)
-//	GET  /v1/keys              JSON Lines of Holding: each multi-Region key, then a summary;
+//	GET  /v1/keys              JSON Lines of KeyListing: each multi-Region key, then a summary;
 //	                           query: all=1 (add single-Region keys and aliases), tags=1, at (ms, past state),
 //	                           account and with it from (least key ID), id (repeatable) and limit
 //	GET  /v1/serves            succeeds if the node could serve an Encrypt request
 //	GET  /v1/keys/{id}         KeyState; query: account, seq or at (ms) for a past state
-//	POST /v1/explain           Question -> ExplainResponse: explain an authorization decision
+//	POST /v1/explain           AuthQuery -> ExplainResponse: explain an authorization decision
 //	POST /v1/checkpoint        Checkpoint: a consistent copy of the state for `verify`
 //	GET  /v1/ring/check        RingCheck: unwrap all key material
 //	GET  /v1/backup            a snapshot of the state, including the event log
@@ -104,8 +104,8 @@ type Status struct {
 	// OldRootKey means that its root key has another provider than those name.
 	OldSettings bool `json:"oldSettings,omitempty"`
 	OldRootKey  bool `json:"oldRootKey,omitempty"`
-	// Behind and Disputed say why a node that knows no leader cannot be elected. Behind names a node that has applied
-	// an entry which this one lacks, and Disputed means that another node's event log contradicts this one's.
+	// Behind and Disputed say why a node that knows no leader cannot be elected: the named node has applied an
+	// entry which this one lacks, or another node's event log contradicts this one's.
 	Behind   string `json:"behind,omitempty"`
 	Disputed bool   `json:"disputed,omitempty"`
 	// DirectRequests counts the KMS requests that the node has received without a gateway since it started.
@@ -237,7 +237,7 @@ type SeedKey struct {
 	ManagedAlias string `json:"managedAlias,omitempty"`
 }
 
-// Seeded is the response to SeedKey. If Made is false and Fault is nil, the key already exists or
+// Seeded is the response to SeedKey. If Created is false and Err is nil, the key already exists or
 // was deleted.
 type Seeded struct {
 	Made  bool   `json:"made"`
@@ -273,7 +273,7 @@ func (r CallResponse) Decode(out any) error {
 	return json.Unmarshal(r.Output, out)
 }
 
-// Fault is a KMS API error.
+// Fault is an error of the KMS API.
 type Fault struct {
 	Code    string `json:"code"`
 	Message string `json:"message,omitempty"`

@@ -62,7 +62,7 @@ func Connect(over network.Network, d layout.Dir, name string) (*Client, error) {
 	entry, _ := clientCache.Load(to)
 	cached, _ := entry.(cachedClient)
 	if cached.version == version {
-		return cached.client.over(over), nil
+		return cached.client.useNetwork(over), nil
 	}
 	file, err := layout.ReadCluster(d)
 	if err != nil {
@@ -75,7 +75,7 @@ func Connect(over network.Network, d layout.Dir, name string) (*Client, error) {
 	peer := peerIdentity{file.ID, string(file.Authority), *node}
 	if cached.peer == peer { // the file changed in other ways, for example by a clock advance
 		clientCache.Store(to, cachedClient{cached.client, version, peer})
-		return cached.client.over(over), nil
+		return cached.client.useNetwork(over), nil
 	}
 	credentials, err := trust.Load(d, file, trust.Name{Role: trust.Operator})
 	if err != nil {
@@ -107,8 +107,8 @@ func newTLSClient(over network.Network, self *trust.Identity, clusterID string, 
 	return c
 }
 
-// over makes c dial over n from now on, unless n is nil, and returns c.
-func (c *Client) over(n network.Network) *Client {
+// useNetwork makes c dial over n from now on, unless n is nil, and returns c.
+func (c *Client) useNetwork(n network.Network) *Client {
 	if n != nil {
 		c.network.Store(&n)
 	}
@@ -201,7 +201,7 @@ func (c *Client) SeedKey(ctx context.Context, k SeedKey) (s Seeded, err error) {
 	return s, c.call(ctx, http.MethodPost, "/v1/seed", k, &s)
 }
 
-// Call executes a KMS operation on the leader. API errors are returned in the response's Fault
+// Call executes a KMS operation on the leader. API errors are returned in the response's Err
 // field.
 func (c *Client) Call(ctx context.Context, k Call) (a CallResponse, err error) {
 	return a, c.call(ctx, http.MethodPost, "/v1/call", k, &a)
@@ -416,7 +416,7 @@ func (c *Client) Holdings(ctx context.Context) iter.Seq2[Holding, error] {
 	return lines[Holding](ctx, c, "/v1/keys")
 }
 
-// EveryKey is like Holdings but includes single-Region keys and aliases. A nonzero atMillis selects
+// EveryKey is like MultiRegionKeys but includes single-Region keys and aliases. A nonzero atMillis selects
 // the state at that past Region time.
 func (c *Client) EveryKey(ctx context.Context, atMillis int64) iter.Seq2[Holding, error] {
 	return lines[Holding](ctx, c, "/v1/keys?all=1&at="+strconv.FormatInt(atMillis, 10))

@@ -36,9 +36,9 @@ func sharedState(r *family.Record) *SharedState {
 	for _, m := range r.Members {
 		s.Members = append(s.Members, ListedMember{
 			Region: m.Region,
-			Inc:    m.Inc.String(), // incarnation: distinguishes a re-created replica from a deleted one
+			Inc:    m.Inc.String(),
 			Gone:   m.Gone,
-			Fenced: m.Fenced, // excluded because its Region was declared lost
+			Fenced: m.Fenced,
 		})
 	}
 	for _, m := range r.Materials {
@@ -62,14 +62,14 @@ func ownState(region string, i *keyengine.Inspection) *OwnState {
 	s := &OwnState{
 		Role:       roleOf(region, local),
 		State:      local.State.String(),
-		Complete:   local.Complete,     // has at some point held all of the key's material
-		Inc:        local.Inc.String(), // incarnation: distinguishes a re-created replica from a deleted one
-		SV:         local.SV,           // version of the status that it reports to the primary
-		Held:       []string{},         // IDs of the key material stored here
+		Complete:   local.Complete,
+		Inc:        local.Inc.String(),
+		SV:         local.SV,
+		Held:       []string{},
 		DeletionAt: Time(local.DeletionAt),
 		WindowDays: local.WindowDays,
-		Halted:     local.Halted, // the invariant violation that halted the key, if any
-		Awaits:     local.Awaits, // Regions that have yet to respond during recovery
+		Halted:     local.Halted,
+		Awaits:     local.Awaits,
 		Aliases:    i.Aliases,
 		Grants:     i.Grants,
 	}

@@ -46,7 +46,7 @@ type SharedState struct {
 // ListedMember describes the primary or replica of a multi-Region key in one Region.
 type ListedMember struct {
 	Region string `json:"region"`
-	Inc    string `json:"inc"` // incarnation: the key record version that added this member
+	Inc    string `json:"inc"` // the key record version that added this member
 	Gone   bool   `json:"gone,omitempty"`
 	Fenced bool   `json:"fenced,omitempty"`
 }
@@ -73,7 +73,7 @@ type OwnState struct {
 	State        string     `json:"state"`
 	Complete     bool       `json:"complete"` // this Region has held every key material at some point
 	Inc          string     `json:"inc"`
-	SV           uint64     `json:"sv"` // version of the latest status report to the primary
+	SV           uint64     `json:"sv"` // of the latest report to the primary
 	Held         []string   `json:"held"`
 	Imports      []Imported `json:"imports,omitempty"`
 	// Response to a primary handoff: ready, or refused with a reason.
@@ -81,16 +81,16 @@ type OwnState struct {
 	DeletionAt  string           `json:"deletionAt,omitempty"`
 	WindowDays  uint16           `json:"windowDays,omitempty"`
 	Halted      string           `json:"halted,omitempty"`
-	Awaits      []string         `json:"awaits,omitempty"` // Regions to hear from before recovery completes
+	Awaits      []string         `json:"awaits,omitempty"` // must respond before recovery completes
 	CreatedAt   string           `json:"createdAt,omitempty"`
 	Description string           `json:"description,omitempty"`
 	Policy      string           `json:"policy,omitempty"`
 	Tags        []string         `json:"tags,omitempty"` // key=value
 	Aliases     []string         `json:"aliases,omitempty"`
 	Grants      uint64           `json:"grants"`
-	Knows       []KnownStatus    `json:"knows,omitempty"` // on the primary, the latest status from each replica
+	Knows       []KnownStatus    `json:"knows,omitempty"` // only on the primary
 	Owes        []PendingMessage `json:"owes,omitempty"`
-	Handovers   []HandoffRecord  `json:"handovers,omitempty"` // primary handoffs known to this Region
+	Handovers   []HandoffRecord  `json:"handovers,omitempty"` // those known to this Region
 	// GrantList holds the first 100 grants in ID order. It is set only for [Point.Grants].
 	GrantList []kmsapi.GrantListEntry `json:"grantList,omitempty"`
 	// TagList holds the tags with key and value apart, since both may contain "=". It is set only for

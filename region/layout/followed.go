@@ -22,9 +22,9 @@ func Follow[T any](path string, read func() (T, error)) *Followed[T] {
 	return &Followed[T]{path: path, read: read}
 }
 
-// Now returns the file's current contents. It calls stat each time and rereads the file only if it
+// Load returns the file's current contents. It calls stat each time and rereads the file only if it
 // changed. On failure, it returns the last good value with the error.
-func (f *Followed[T]) Now() (T, error) {
+func (f *Followed[T]) Load() (T, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	info, err := os.Stat(f.path)

@@ -15,8 +15,8 @@ import (
 	"github.com/meridian-kms/meridian/region/adminapi"
 )
 
-// abortMemory is how long a wait for convergence keeps reporting an aborted handoff.
-const abortMemory = time.Hour
+// abortRetention is how long a wait for convergence keeps reporting an aborted handoff.
+const abortRetention = time.Hour
 
 // abortedHandoffs remembers the keys whose latest handoff (move of the primary to another Region) was
 // aborted. UpdatePrimaryRegion has succeeded by then, and the key's state keeps no trace of the abort, so
@@ -71,11 +71,11 @@ func (a *abortedHandoffs) observe(record *eventlog.Record) {
 	}
 }
 
-// recent forgets the aborts that are older than abortMemory, and returns a copy of the others.
+// recent forgets the aborts that are older than abortRetention, and returns a copy of the others.
 func (a *abortedHandoffs) recent() map[keyengine.Ref]abort {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	maps.DeleteFunc(a.keys, func(_ keyengine.Ref, old abort) bool { return time.Since(old.at) > abortMemory })
+	maps.DeleteFunc(a.keys, func(_ keyengine.Ref, old abort) bool { return time.Since(old.at) > abortRetention })
 	return maps.Clone(a.keys)
 }
 

@@ -78,7 +78,7 @@ func (a *archiver) archiveOldest(ctx context.Context) error {
 		}
 		a.stored = oldest.Last
 		a.node.config.Logger.Info("archived log records",
-			"from", oldest.Behind.Seq+1, "to", oldest.Last.Seq, "archive", a.node.config.Archive)
+			"from", oldest.Previous.Seq+1, "to", oldest.Last.Seq, "archive", a.node.config.Archive)
 	}
 	a.node.region.Archived(a.stored)
 	return nil

@@ -69,17 +69,17 @@ func TestAttackExplainAnotherAccount(t *testing.T) {
 			{"Effect":"Allow","Principal":{"AWS":"arn:aws:iam::000000000000:root"},"Action":"kms:*","Resource":"*"},
 			{"Effect":"Allow","Principal":{"AWS":"111122223333"},"Action":"kms:Encrypt","Resource":"*","Condition":{"StringEquals":{"kms:EncryptionContext:project":"secret-name"}}}]}`)})
 		n, _ := c.File.Node(east)
-		ask := func(account, key string) string {
+		query := func(account, key string) string {
 			r := signed(t, static(account, "test", ""), n, "Encrypt", `{"KeyId":"`+key+`","Plaintext":"eA=="}`)
 			r.Header.Set("X-Meridian-Explain", "1")
 			resp, _ := send(c, r)
 			return resp.Header.Get("X-Meridian-Explain")
 		}
-		if output := ask("000000000000", *key.Arn); !strings.Contains(output, `"allowed":true`) {
+		if output := query("000000000000", *key.Arn); !strings.Contains(output, `"allowed":true`) {
 			t.Errorf("explanation for the key's own account is %q", output)
 		}
 		missing := strings.Replace(*key.Arn, *key.KeyId, "1234abcd-12ab-34cd-56ef-1234567890ab", 1)
-		if remote, gone := ask("111122223333", *key.Arn), ask("111122223333", missing); remote != gone || strings.Contains(remote, "secret-name") {
+		if remote, gone := query("111122223333", *key.Arn), query("111122223333", missing); remote != gone || strings.Contains(remote, "secret-name") {
 			t.Errorf("another account got explanation %q for the key and %q for a missing key", remote, gone)
 		}
 	})

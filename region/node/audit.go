@@ -69,14 +69,14 @@ func (a *auditor) auditSTSRequest(o sts.Outcome) {
 	if o.Operation == "" || o.Caller == nil {
 		return
 	}
-	c := audit.TokenCall{
+	c := audit.STSCall{
 		Name: o.Operation, RequestID: o.RequestID, Caller: o.Caller, SourceIP: o.SourceIP, UserAgent: o.UserAgent,
-		Role: o.Role, Seconds: o.Seconds, Fault: o.Fault, At: a.region.Now(),
+		Role: o.Role, Seconds: o.Seconds, Fault: o.Err, At: a.region.Now(),
 	}
 	if o.Issued != nil {
-		c.AccessKeyID, c.Expires, c.Became = o.Issued.AccessKeyID, o.Issued.Expires, o.Issued.Caller
+		c.AccessKeyID, c.Expires, c.Session = o.Issued.AccessKeyID, o.Issued.Expires, o.Issued.Caller
 	}
-	a.log.NoteToken(c)
+	a.log.RecordSTS(c)
 }
 
 // auditRejectedRequest writes a KMS request to the audit log if it failed before reaching package

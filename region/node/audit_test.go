@@ -42,12 +42,12 @@ func TestRequestIsAuditedOnce(t *testing.T) {
 			_, err := client.Encrypt(t.Context(), &kms.EncryptInput{KeyId: new("alias/nothing"), Plaintext: []byte("secret")})
 			wantCode(t, "an alias that is not there", err, "NotFoundException")
 		}
-		refused := 0
+		rejected := 0
 		for _, name := range names {
 			for _, record := range auditRecords(c, name) {
 				e := &record.Event
 				if e.ErrorCode == "NotFoundException" {
-					refused++
+					rejected++
 					continue
 				}
 				if got := name + " " + e.Name + " " + resourceARNs(record); want[e.RequestID] != got || e.Meridian.Node != name {
@@ -59,8 +59,8 @@ func TestRequestIsAuditedOnce(t *testing.T) {
 				delete(want, e.RequestID)
 			}
 		}
-		if len(want) > 0 || refused != len(names) {
-			t.Errorf("not audited: %v; %d failed requests audited, want %d", want, refused, len(names))
+		if len(want) > 0 || rejected != len(names) {
+			t.Errorf("not audited: %v; %d failed requests audited, want %d", want, rejected, len(names))
 		}
 	})
 }

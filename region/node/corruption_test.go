@@ -68,7 +68,7 @@ func TestFileCorruption(t *testing.T) {
 	}
 
 	files := slices.DeleteFunc(pathsUnder(t, dir), func(path string) bool { return !corruptible.MatchString(path) })
-	refused, harmless := map[string]int{}, map[string]int{}
+	rejected, harmless := map[string]int{}, map[string]int{}
 	for seed := range seeds {
 		r := rand.New(rand.NewPCG(uint64(seed), 17))
 		path := files[seed%len(files)]
@@ -97,12 +97,12 @@ func TestFileCorruption(t *testing.T) {
 		case 0:
 			harmless[kind.path]++
 		case starts:
-			refused[kind.path]++
+			rejected[kind.path]++
 		default:
 			t.Errorf("seed %d: %s, %s: only %d starts failed", seed, path, how, failures)
 		}
 	}
-	t.Logf("%d files corrupted; rejected at startup %v, harmless %v", seeds, refused, harmless)
+	t.Logf("%d files corrupted; rejected at startup %v, harmless %v", seeds, rejected, harmless)
 }
 
 // imageOf returns the contents of the files in dir, by path.

@@ -110,12 +110,12 @@ func isPrimary(m kmstypes.KeyMetadata) bool {
 func TestDeferredAuthorizationAfterPartition(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := twoRegions(t)
-		refused := sessionClient(c, deniedInWest[3].session)
+		rejected := sessionClient(c, deniedInWest[3].session)
 		multi := kms.CreateKeyInput{MultiRegion: new(true)}
 		replica, noReplica, moves, stays := create(c, multi).KeyId, create(c, multi).KeyId, replicated(c, multi), replicated(c, multi)
 		c.Faults(fault.Rule{Kind: fault.Partition, A: "us-east-1", B: "eu-west-1"})
 		time.Sleep(30 * time.Second) // long enough for us-east-1 to detect the partition
-		for _, err := range []error{replicateToWest(t, sessionClient(c, allowedSession), replica), replicateToWest(t, refused, noReplica), movePrimaryToWest(t, sessionClient(c, allowedSession), moves), movePrimaryToWest(t, refused, stays)} {
+		for _, err := range []error{replicateToWest(t, sessionClient(c, allowedSession), replica), replicateToWest(t, rejected, noReplica), movePrimaryToWest(t, sessionClient(c, allowedSession), moves), movePrimaryToWest(t, rejected, stays)} {
 			ok(t, err)
 		}
 		for _, id := range []*string{moves, stays} {

@@ -33,8 +33,8 @@ func TestStaleNodeDecryptsAfterRotation(t *testing.T) {
 			_, err := c.Client(behind).DescribeKey(t.Context(), &kms.DescribeKeyInput{KeyId: created.KeyMetadata.KeyId})
 			return err == nil
 		})
-		c.SetDisk(behind, func(doing string) time.Duration {
-			if doing == "apply" {
+		c.SetDisk(behind, func(op string) time.Duration {
+			if op == "apply" {
 				return 300 * time.Millisecond
 			}
 			return 0

@@ -49,7 +49,7 @@ func (m *members) pendingShredders(ctx context.Context, seq uint64) (names []str
 		for id := range strings.FieldsSeq(s.Listed) {
 			listed[id] = id
 		}
-		if s.err != nil || s.Destroyed < seq {
+		if s.err != nil || s.ShreddedSeq < seq {
 			name := list[i].ID
 			if node, ok := m.find(list[i].Addr); ok {
 				name = node.Name

@@ -52,11 +52,11 @@ func TestMinFeatureLevel(t *testing.T) {
 
 // The leader's cluster.json does not list the joining node yet, but that of the member that gave it a key ring does.
 func TestShreddingWaitsForNodeThatOnlyAnotherMemberLists(t *testing.T) {
-	status := forward.MemberStatus{ID: ids[1], Destroyed: 7, Listed: ids[0] + " " + ids[1]}
+	status := forward.MemberStatus{ID: ids[1], ShreddedSeq: 7, Listed: ids[0] + " " + ids[1]}
 	m := &members{
 		self:         ids[0],
 		log:          &fakeLog{list: []raftlog.Member{member(1, true), member(2, true)}},
-		localStatus:  func() forward.MemberStatus { return forward.MemberStatus{ID: ids[0], Destroyed: 7} },
+		localStatus:  func() forward.MemberStatus { return forward.MemberStatus{ID: ids[0], ShreddedSeq: 7} },
 		remoteStatus: func(context.Context, string) (forward.MemberStatus, error) { return status, nil },
 		listed:       func() []layout.Node { return []layout.Node{{ID: ids[0]}, {ID: ids[1]}} },
 	}

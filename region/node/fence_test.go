@@ -142,14 +142,14 @@ func TestInvalidFenceAndPromote(t *testing.T) {
 				t.Errorf("fence %q: %+v, %v", lost, f, err)
 			}
 		}
-		for _, ask := range []struct{ node, account, key string }{
+		for _, query := range []struct{ node, account, key string }{
 			{east, "000000000000", *id}, // already the primary
 			{west, "000000000000", "mrk-00000000000000000000000000000009"},
 			{west, "111111111111", *id},
 			{west, "", ""},
 		} {
-			if p, err := must(c.Connect(ask.node))(t).ForcePromote(ctx, ask.account, ask.key); err != nil || p.Fault == nil {
-				t.Errorf("promote %+v: %+v, %v", ask, p, err)
+			if p, err := must(c.Connect(query.node))(t).ForcePromote(ctx, query.account, query.key); err != nil || p.Fault == nil {
+				t.Errorf("promote %+v: %+v, %v", query, p, err)
 			}
 		}
 		if regions := regionsOf(c, west, id); !slices.Equal(regions, []string{"us-east-1", "eu-west-1"}) {

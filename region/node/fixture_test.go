@@ -117,17 +117,17 @@ func ok(t testing.TB, err error) {
 // words. An empty code means that err must be nil.
 func wantCode(t testing.TB, what string, err error, code string, words ...string) {
 	t.Helper()
-	var fault smithy.APIError
+	var apiErr smithy.APIError
 	switch {
 	case err == nil && code == "":
 		return
-	case !errors.As(err, &fault) || fault.ErrorCode() != code:
+	case !errors.As(err, &apiErr) || apiErr.ErrorCode() != code:
 		t.Errorf("%s: %v, want %q", what, err, code)
 		return
 	}
 	for _, w := range words {
-		if !strings.Contains(fault.ErrorMessage(), w) {
-			t.Errorf("%s: %q lacks %q", what, fault.ErrorMessage(), w)
+		if !strings.Contains(apiErr.ErrorMessage(), w) {
+			t.Errorf("%s: %q lacks %q", what, apiErr.ErrorMessage(), w)
 		}
 	}
 }

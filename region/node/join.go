@@ -23,7 +23,7 @@ func (n *Node) openMembers() error {
 	n.members = &members{
 		self:         c.Node.ID,
 		log:          n.log,
-		localStatus:  peer{node: n}.Standing,
+		localStatus:  peer{node: n}.MemberStatus,
 		remoteStatus: n.peers.MemberStatus,
 		find:         n.reloader.findNode,
 		listed:       n.reloader.latestNodes,
@@ -87,8 +87,8 @@ var _ forward.Peer = peer{}
 // CheckDisk tests whether this node's disks are fast enough for a Raft election.
 func (p peer) CheckDisk(ctx context.Context) error { return p.node.log.CheckDisk(ctx) }
 
-// Standing implements forward.Peer. It returns this node's ID, last log index and feature level.
-func (p peer) Standing() forward.MemberStatus {
+// MemberStatus implements forward.Peer. It returns this node's ID, last log index and feature level.
+func (p peer) MemberStatus() forward.MemberStatus {
 	n := p.node
 	s := forward.MemberStatus{
 		ID:      n.config.Node.ID,
@@ -98,7 +98,7 @@ func (p peer) Standing() forward.MemberStatus {
 		Audit:   n.auditor.log.Head(),
 	}
 	if r := n.regionRef.Load(); r != nil {
-		s.Destroyed = r.ShreddedSeq()
+		s.ShreddedSeq = r.ShreddedSeq()
 	}
 	var listed []string
 	if own, ok := n.reloader.layoutOnDisk().Region(n.config.Region.Name); ok {

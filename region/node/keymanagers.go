@@ -14,7 +14,7 @@ import (
 func loadKeyManagers(
 	dir layout.Dir, region string, self *trust.Identity, nw network.Network,
 ) (func(keymanager.Settings) keymanager.Manager, error) {
-	certificate, err := self.Outside(xks.KMSName(region))
+	certificate, err := self.ExternalClientCert(xks.KMSName(region))
 	if err != nil {
 		return nil, err
 	}

@@ -99,28 +99,28 @@ func TestExplainOnLaggingNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, key := withLaggingNode(t)
 		client := must(c.Connect(laggingNode))(t)
-		ask := func(consistency string) (adminapi.ExplainResponse, error) {
+		query := func(consistency string) (adminapi.ExplainResponse, error) {
 			return client.Explain(t.Context(), adminapi.Question{
 				Principal: "arn:aws:iam::111122223333:user/alice", Action: "kms:Encrypt", Key: *key, Consistency: consistency,
 			})
 		}
-		if r, err := ask(""); err != nil || r.Allowed {
+		if r, err := query(""); err != nil || r.Allowed {
 			t.Fatalf("before there is a grant: %+v, %v", r, err)
 		}
 		startLag(c)
 		grantToAlice(c, key)
-		if r, err := ask("eventual"); err != nil || r.Allowed {
+		if r, err := query("eventual"); err != nil || r.Allowed {
 			t.Errorf("eventual, behind: %+v, %v", r, err)
 		}
 		var rejection *adminapi.ResponseError
-		if r, err := ask("strong"); !errors.As(err, &rejection) || rejection.Status != http.StatusServiceUnavailable {
+		if r, err := query("strong"); !errors.As(err, &rejection) || rejection.Status != http.StatusServiceUnavailable {
 			t.Errorf("strong consistency on a lagging node: %+v, %v; want 503", r, err)
 		}
-		if _, err := ask("soon"); !errors.As(err, &rejection) || rejection.Status != http.StatusBadRequest {
+		if _, err := query("soon"); !errors.As(err, &rejection) || rejection.Status != http.StatusBadRequest {
 			t.Errorf("an invalid consistency: %v", err)
 		}
 		endLag(c)
-		if r, err := ask("strong"); err != nil || !r.Allowed {
+		if r, err := query("strong"); err != nil || !r.Allowed {
 			t.Errorf("strong: %+v, %v", r, err)
 		}
 	})

@@ -21,18 +21,17 @@ type Machine struct {
 	DrawID func(account string, b []byte)
 	// Generator is the default for Config.Generator; see [Machine.ShareKeyPool].
 	Generator region.Generator
-	// Folder is the node directory. If empty, the default path inside the cluster directory is
-	// used.
+	// Folder, if empty, is the default path inside the cluster directory.
 	Folder layout.NodeDir
 	// Disk is the file system for the state store, which uses its "state" directory. If nil, the
-	// store is in Folder.
+	// store is in Dir.
 	Disk vfs.FS
 	// SkipPreallocation keeps the state store from reserving disk space, which slows tests that start many nodes.
 	SkipPreallocation bool
 	// OnWrite, if set, is called before and after each Raft log write and each batch applied to the
 	// state store, and before a key ring file is renamed into place. Tests block in it to simulate
 	// a slow disk or to crash the node in the middle of a write.
-	OnWrite func(doing string)
+	OnWrite func(op string)
 	// OnApply, if set, is called with the sequence number of the latest log record whenever the state changes.
 	OnApply func(seq uint64)
 	// HasEnded, if set, reports whether a simulated crash has ended the node. Its remaining goroutines then write to

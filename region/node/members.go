@@ -53,8 +53,8 @@ type members struct {
 	mu     sync.Mutex // held during a membership change
 	// leases delays a membership change until outstanding read leases make it safe.
 	leases interface {
-		Steady(ctx context.Context) error
-		Leave(ctx context.Context, id string) (stay func(), err error)
+		AwaitSafeChange(ctx context.Context) error
+		DrainLease(ctx context.Context, id string) (stay func(), err error)
 	}
 }
 
@@ -107,7 +107,7 @@ func (m *members) awaitSteady(ctx context.Context, list []raftlog.Member) error 
 	if err := m.awaitCommitted(ctx, list); err != nil {
 		return err
 	}
-	return m.leases.Steady(ctx)
+	return m.leases.AwaitSafeChange(ctx)
 }
 
 // add adds a server as a non-voter, or promotes an existing non-voter. It is idempotent.
@@ -227,7 +227,7 @@ func (m *members) remove(ctx context.Context, id string) error {
 		return err
 	}
 	// A removed node receives no more writes, so stop granting it leases and wait until its current one ends.
-	resumeLeases, err := m.leases.Leave(ctx, id)
+	resumeLeases, err := m.leases.DrainLease(ctx, id)
 	if err != nil {
 		return err
 	}

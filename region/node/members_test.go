@@ -57,8 +57,8 @@ func (l *fakeLog) Transfer(context.Context) error {
 // noLeases is a lease manager that never delays a membership change.
 type noLeases struct{}
 
-func (noLeases) Steady(context.Context) error                  { return nil }
-func (noLeases) Leave(context.Context, string) (func(), error) { return func() {}, nil }
+func (noLeases) AwaitSafeChange(context.Context) error              { return nil }
+func (noLeases) DrainLease(context.Context, string) (func(), error) { return func() {}, nil }
 
 func (l *fakeLog) drop(id string) {
 	l.list = slices.DeleteFunc(l.list, func(m raftlog.Member) bool { return m.ID == id })

@@ -23,8 +23,8 @@ func (n *Node) observeRequest(o awsjson.Outcome) {
 // observeSTSRequest updates the metrics and the audit log for a completed STS request.
 func (n *Node) observeSTSRequest(o sts.Outcome) {
 	code := ""
-	if o.Fault != nil {
-		code = o.Fault.Code
+	if o.Err != nil {
+		code = o.Err.Code
 	}
 	n.metrics.ObserveSTSRequest(o.Operation, code)
 	n.auditor.auditSTSRequest(o)

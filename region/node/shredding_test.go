@@ -110,22 +110,22 @@ func TestShreddingWaitsForStoppedNode(t *testing.T) {
 		c.Ready()
 		c.AwaitFeatureLevel()
 		leader := c.Leader("us-east-1")
-		away := c.File.Regions[0].Names()[0]
-		if leader == away {
-			away = "us-east-1/2"
+		stopped := c.File.Regions[0].Names()[0]
+		if leader == stopped {
+			stopped = "us-east-1/2"
 		}
 		id := create(c, kms.CreateKeyInput{}).KeyId
-		c.Stop(away)
+		c.Stop(stopped)
 		must(c.Client(leader).ScheduleKeyDeletion(t.Context(), &kms.ScheduleKeyDeletionInput{KeyId: id, PendingWindowInDays: new(int32(7))}))(t)
 		advance(c, 8, leader)
 		time.Sleep(time.Minute)
-		if u := c.Nodes[leader].Status().Undestroyed; u == nil || u.Materials != 1 || !slices.Equal(u.Nodes, []string{away}) {
+		if u := c.Nodes[leader].Status().Undestroyed; u == nil || u.Materials != 1 || !slices.Equal(u.Nodes, []string{stopped}) {
 			t.Errorf("leader reports Undestroyed = %+v, want the stopped node", u)
 		}
 		if slices.Contains(destroyed(c, leader), *id) {
 			t.Error("key material is reported destroyed while a node is stopped")
 		}
-		c.Start(away)
+		c.Start(stopped)
 		c.Eventually("every node has destroyed it", func() bool {
 			return slices.Contains(destroyed(c, leader), *id) && c.Nodes[leader].Status().Undestroyed == nil
 		})

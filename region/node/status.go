@@ -27,12 +27,12 @@ func (n *Node) Status() adminapi.Status {
 		Term:         n.log.Term(),
 		Ready:        n.ready(),
 		Seq:          meta.Seq,
-		Digest:       hex.EncodeToString(meta.Digest[:]), // hash of the state
-		Chain:        hex.EncodeToString(meta.Chain[:]),  // head of the event log's hash chain
-		Life:         n.region.Life(),                    // recovery epoch: rises when the Region loses part of its log
-		Archived:     meta.Archived.Seq,                  // the last log record that has moved to the archive
-		FeatureLevel: n.region.Level(),                   // version of the stored and wire formats in use
-		KnownLevel:   keyengine.FeatureLevel,             // the highest one that this binary supports
+		Digest:       hex.EncodeToString(meta.Digest[:]),
+		Chain:        hex.EncodeToString(meta.Chain[:]), // head of the event log's hash chain
+		Life:         n.region.Life(),
+		Archived:     meta.Archived.Seq, // the last log record that has moved to the archive
+		FeatureLevel: n.region.Level(),
+		KnownLevel:   keyengine.FeatureLevel,
 		Endpoint:     "http://" + c.Node.KMS,
 		FaultVersion: c.Faults.Version(), // of the injected network faults
 		Identity:     adminapi.Identity(n.identities.State()),

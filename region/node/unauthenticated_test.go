@@ -78,7 +78,7 @@ func TestAttackForgedSourceIP(t *testing.T) {
 		key := create(c, kms.CreateKeyInput{BypassPolicyLockoutSafetyCheck: true, Policy: new(`{"Version": "2012-10-17", "Statement": [{
 			"Effect": "Allow", "Principal": "*", "Action": "kms:*", "Resource": "*", "Condition": {"IpAddress": {"aws:SourceIp": "10.1.2.3"}}}]}`)})
 		n, _ := c.File.Node(east)
-		for way, dial := range map[string]func(context.Context, string, string) (net.Conn, error){
+		for route, dial := range map[string]func(context.Context, string, string) (net.Conn, error){
 			"over the nodes' own port": unauthenticatedDialer(c, east, 'F'), "over the port for callers": c.Network.DialContext,
 		} {
 			r := signed(t, c.Caller, n, "DescribeKey", `{"KeyId": "`+*key.KeyId+`"}`)
@@ -90,7 +90,7 @@ func TestAttackForgedSourceIP(t *testing.T) {
 			}
 			resp.Body.Close()
 			if resp.StatusCode == http.StatusOK {
-				t.Errorf("%s: the forged request succeeded", way)
+				t.Errorf("%s: the forged request succeeded", route)
 			}
 		}
 	})

@@ -31,8 +31,8 @@ WrappingAlgorithm WrappingKeySpec
 XksKeyConfiguration XksKeyId XksProxyConnectivity XksProxyUriEndpoint XksProxyUriPath XksProxyVpcEndpointServiceName
 `
 
-// recordedMembers returns the allowlist of audit record fields as a set.
-func recordedMembers() map[string]bool {
+// recordedFields returns the allowlist of audit record fields as a set.
+func recordedFields() map[string]bool {
 	set := map[string]bool{}
 	for name := range strings.FieldsSeq(recorded) {
 		set[name] = true

@@ -69,8 +69,8 @@ type Log struct {
 	config      Config
 	interrupted bool // the log was not closed before Open
 	queue       chan *queueItem
-	queuedBytes atomic.Int64          // estimated memory held by queued requests
-	noted       atomic.Int64          // items passed to enqueue
+	queuedBytes atomic.Int64 // estimated memory held by queued requests
+	enqueued    atomic.Int64
 	handled     atomic.Int64          // those of them that were written or dropped
 	lost        atomic.Int64          // dropped records not yet reported by an AuditRecordsLost record
 	total       atomic.Int64          // records dropped since Open
@@ -108,7 +108,7 @@ func Open(c Config) (*Log, error) {
 type queueItem struct {
 	call  Call
 	event *Event
-	token *TokenCall
+	sts   *STSCall
 	size  int64 // estimated memory retained, in bytes
 }
 
@@ -116,8 +116,8 @@ func (n *queueItem) requestID() string {
 	switch {
 	case n.event != nil:
 		return n.event.Caller.RequestID
-	case n.token != nil:
-		return n.token.RequestID
+	case n.sts != nil:
+		return n.sts.RequestID
 	}
 	return n.call.Call.RequestID
 }
@@ -131,7 +131,7 @@ func (l *Log) Note(c Call) {
 func (l *Log) enqueue(n *queueItem) {
 	l.closing.RLock()
 	defer l.closing.RUnlock()
-	l.noted.Add(1)
+	l.enqueued.Add(1)
 	if !l.closed && l.queuedBytes.Add(n.size) <= l.config.MaxQueued {
 		select {
 		case l.queue <- n:
@@ -152,7 +152,7 @@ func (l *Log) Lost() int64 { return l.lost.Load() }
 
 // Flush waits until the queued records are written, and then syncs them. It has no timeout.
 func (l *Log) Flush() error {
-	noted := l.noted.Load()
+	noted := l.enqueued.Load()
 	for l.handled.Load() < noted {
 		time.Sleep(batchDelay)
 	}
@@ -287,8 +287,8 @@ func (l *Log) record(b []byte, r *recorder, n *queueItem) (more []byte) {
 	switch {
 	case n.event != nil:
 		return r.appendEvent(b, n.event)
-	case n.token != nil:
-		return r.appendToken(b, n.token)
+	case n.sts != nil:
+		return r.appendSTS(b, n.sts)
 	}
 	return r.appendCall(b, &n.call)
 }

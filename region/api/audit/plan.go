@@ -19,17 +19,17 @@ type planner struct {
 }
 
 func newPlanner() *planner {
-	return &planner{recorded: recordedMembers(), plans: map[reflect.Type]*plan{}}
+	return &planner{recorded: recordedFields(), plans: map[reflect.Type]*plan{}}
 }
 
 // plan lists the recorded and withheld fields of a struct type.
 type plan struct {
-	shown    []member
+	recorded []recordedField
 	withheld []int // indexes of fields that may contain secrets
 }
 
-// member is a struct field that appears in audit records.
-type member struct {
+// recordedField is a struct field that appears in audit records.
+type recordedField struct {
 	field int
 	name  string // JSON name in the record
 	// fallback is recorded if the request omits the field, because CloudTrail shows the default.
@@ -94,7 +94,7 @@ func (p *planner) planFor(t reflect.Type) *plan {
 		case !f.IsExported():
 		case f.Type == reflect.TypeFor[[]byte](): // never shown, and no error message quotes a blob
 		case p.recorded[f.Name]:
-			m := member{field: i, name: strings.ToLower(f.Name[:1]) + f.Name[1:]}
+			m := recordedField{field: i, name: strings.ToLower(f.Name[:1]) + f.Name[1:]}
 			if isRequest {
 				m.fallback = fallbackFor(f.Type) // CloudTrail shows the default of some omitted fields
 			}
@@ -102,7 +102,7 @@ func (p *planner) planFor(t reflect.Type) *plan {
 				m.name = "clusterId"
 			}
 			if recordable(f.Type) { // a field of a type that the encoder does not support is left out
-				built.shown = append(built.shown, m)
+				built.recorded = append(built.recorded, m)
 			}
 		default:
 			built.withheld = append(built.withheld, i)
@@ -115,7 +115,7 @@ func (p *planner) planFor(t reflect.Type) *plan {
 func (p *planner) appendStruct(b []byte, v reflect.Value) []byte {
 	b = append(b, '{')
 	first := true
-	for _, m := range p.planFor(v.Type()).shown {
+	for _, m := range p.planFor(v.Type()).recorded {
 		f := v.Field(m.field)
 		if f.IsZero() {
 			f = m.fallback

@@ -47,9 +47,9 @@ type Call struct {
 
 // recorder encodes audit records. It is not safe for concurrent use.
 type recorder struct {
-	config  *Config
-	members *planner
-	end     chain // hash chain tip after the last encoded record
+	config *Config
+	fields *planner
+	end    chain // hash chain tip after the last encoded record
 	// rotation, if not nil, is added to the next record.
 	rotation *rotation
 
@@ -66,7 +66,7 @@ func Writer(c Config) func(*Call) []byte {
 	return func(call *Call) []byte { return r.appendCall(nil, call) }
 }
 
-func newRecorder(c *Config) *recorder { return &recorder{config: c, members: newPlanner()} }
+func newRecorder(c *Config) *recorder { return &recorder{config: c, fields: newPlanner()} }
 
 // appendCall appends the audit record for a request. A cross-account request produces one record
 // per account.
@@ -223,7 +223,7 @@ func (e *entry) omitParameters() { e.omitted, e.parameters = e.parameters, nil }
 // structure encodes a request or response into the empty buffer buf. It returns nil if the result
 // exceeds maxParameters.
 func (r *recorder) structure(buf []byte, s any) []byte {
-	b := r.members.appendStruct(slices.Grow(buf, initialBufSize), reflect.ValueOf(s).Elem())
+	b := r.fields.appendStruct(slices.Grow(buf, initialBufSize), reflect.ValueOf(s).Elem())
 	if len(b) > maxParameters {
 		return nil
 	}
@@ -260,7 +260,7 @@ func (r *recorder) messageOf(c *Call) string {
 	if c.Input == nil {
 		return message
 	}
-	return redact(message, r.members.secretsOf(nil, reflect.ValueOf(c.Input).Elem()))
+	return redact(message, r.fields.secretsOf(nil, reflect.ValueOf(c.Input).Elem()))
 }
 
 // redact replaces the secrets in message with a marker. It makes one pass, because a short secret can also

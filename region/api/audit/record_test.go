@@ -89,7 +89,7 @@ func TestRequestParameters(t *testing.T) {
 	for _, c := range []struct {
 		operation string
 		input     kmsapi.Input
-		fault     *kmsapi.Error
+		apiErr    *kmsapi.Error
 		want      string
 	}{
 		{"DescribeKey", &kmsapi.DescribeKeyRequest{KeyId: new("alias/missing")}, notFound, `null`},
@@ -106,7 +106,7 @@ func TestRequestParameters(t *testing.T) {
 			`{"keyId":"k","bypassPolicyLockoutSafetyCheck":false,"description":""}`,
 		},
 	} {
-		line := testRecorder().appendCall(nil, &Call{Operation: operation(c.operation), Call: callOf(user()), Input: c.input, Fault: c.fault})
+		line := testRecorder().appendCall(nil, &Call{Operation: operation(c.operation), Call: callOf(user()), Input: c.input, Fault: c.apiErr})
 		if !strings.Contains(string(line), `"requestParameters":`+c.want+",") {
 			t.Errorf("want requestParameters %s in %s", c.want, line)
 		}

@@ -18,8 +18,8 @@ const canary = "PLANTED-SECRET"
 // shown is the value of every string field that may be recorded.
 const shown = "shown"
 
-// withheldMembers returns the non-blob fields that are deliberately omitted from audit records.
-func withheldMembers() []string {
+// withheldFields returns the non-blob fields that are deliberately omitted from audit records.
+func withheldFields() []string {
 	return []string{
 		"AccessKeyId", "AttestationDocument", "GrantToken", "GrantTokens", "KeyEncryptionAlgorithm", "KeyOrigin", "KeyStorePassword", "RawSecretAccessKey", "Recipient",
 		"TrustAnchorCertificate", "XksProxyAuthenticationCredential", "XksProxyVpcEndpointServiceOwner",
@@ -64,7 +64,7 @@ func TestNoSecretIsRecorded(t *testing.T) {
 	r := testRecorder()
 	for op := range kmsapi.Operations() {
 		in, out := op.New(), op.ReadOutput([]byte("{}"))
-		fill(reflect.ValueOf(in).Elem(), r.members.recorded, false)
+		fill(reflect.ValueOf(in).Elem(), r.fields.recorded, false)
 		body, err := json.Marshal(in)
 		if err != nil {
 			t.Fatal(err)
@@ -79,7 +79,7 @@ func TestNoSecretIsRecorded(t *testing.T) {
 			calls["refused for a token"] = Call{Operation: op, Call: call, Input: in, Fault: kmsapi.Errorf(kmsapi.InvalidGrantTokenException, "%s is no token", canary)}
 		}
 		if out != nil {
-			fill(reflect.ValueOf(out).Elem(), r.members.recorded, false)
+			fill(reflect.ValueOf(out).Elem(), r.fields.recorded, false)
 			raw, err := json.Marshal(out)
 			if err != nil {
 				t.Fatal(err)
@@ -126,9 +126,9 @@ func jsonOf(t *testing.T, v any) map[string]any {
 // TestEveryFieldIsClassified fails if a field of the service model is neither allowlisted nor
 // explicitly withheld.
 func TestEveryFieldIsClassified(t *testing.T) {
-	list, seen := recordedMembers(), map[string]bool{}
+	list, seen := recordedFields(), map[string]bool{}
 	seen["SourceKeyMaterialId"], seen["DestinationKeyMaterialId"] = true, true // in ReEncrypt's additionalEventData
-	withheld := withheldMembers()
+	withheld := withheldFields()
 	var walk func(t reflect.Type)
 	done := map[reflect.Type]bool{}
 	var undecided []string

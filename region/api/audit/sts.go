@@ -8,12 +8,12 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
-// tokenSource is the CloudTrail eventSource of STS.
-const tokenSource = "sts.amazonaws.com"
+// stsSource is the CloudTrail eventSource of STS.
+const stsSource = "sts.amazonaws.com"
 
-// A TokenCall is a completed STS request to be recorded. It holds no secrets: only the access key
+// An STSCall is a completed STS request to be recorded. It holds no secrets: only the access key
 // ID and expiry of issued credentials are kept.
-type TokenCall struct {
+type STSCall struct {
 	Name, RequestID     string
 	Caller              *identity.Caller
 	SourceIP, UserAgent string
@@ -21,27 +21,27 @@ type TokenCall struct {
 	Seconds             int32                // requested session duration; 0 means the default
 	AccessKeyID         string               // of the issued credentials; empty if none were issued
 	Expires             time.Time            // expiry of the issued credentials
-	Became              *identity.Caller     // principal of the new session
+	Session             *identity.Caller     // principal of the new session
 	Fault               *kmsapi.Error        // nil on success
 	At                  int64                // Region time in Unix milliseconds
 }
 
-// NoteToken queues an audit record for an STS request. Like [Log.Note], it never blocks.
-func (l *Log) NoteToken(c TokenCall) {
+// RecordSTS queues an audit record for an STS request. Like [Log.Note], it never blocks.
+func (l *Log) RecordSTS(c STSCall) {
 	size := int64(2048)
 	if c.Role != nil {
 		size += int64(2 * len(c.Role.Policy))
 	}
-	l.enqueue(&queueItem{token: &c, size: size})
+	l.enqueue(&queueItem{sts: &c, size: size})
 }
 
-// appendToken appends the audit record for an STS request, and a second one if the role belongs to
+// appendSTS appends the audit record for an STS request, and a second one if the role belongs to
 // another account.
-func (r *recorder) appendToken(b []byte, c *TokenCall) []byte {
+func (r *recorder) appendSTS(b []byte, c *STSCall) []byte {
 	e := &entry{
-		identity: identityOf(nil, c.Caller, ""), at: c.At, name: c.Name, eventSource: tokenSource,
+		identity: identityOf(nil, c.Caller, ""), at: c.At, name: c.Name, eventSource: stsSource,
 		source: c.SourceIP, agent: clip(c.UserAgent, maxAgent),
-		requestID: c.RequestID, id: r.config.NewID(), readOnly: true, kind: apiCall, parameters: tokenParameters(c),
+		requestID: c.RequestID, id: r.config.NewID(), readOnly: true, kind: apiCall, parameters: stsParameters(c),
 	}
 	account, owner := c.Caller.Who.Account, ""
 	if c.Role != nil {
@@ -55,7 +55,7 @@ func (r *recorder) appendToken(b []byte, c *TokenCall) []byte {
 		e.denial, e.caller = c.Fault.Denial, c.Caller
 		return e.append(b, r, account)
 	}
-	e.elements = tokenElements(c)
+	e.elements = stsElements(c)
 	if owner == "" || owner == account {
 		return e.append(b, r, account)
 	}
@@ -65,8 +65,8 @@ func (r *recorder) appendToken(b []byte, c *TokenCall) []byte {
 	return e.append(b, r, owner)
 }
 
-// tokenParameters returns the requestParameters of an STS request, or nil if empty or too large.
-func tokenParameters(c *TokenCall) []byte {
+// stsParameters returns the requestParameters of an STS request, or nil if empty or too large.
+func stsParameters(c *STSCall) []byte {
 	var o object
 	o.beginUnnamed()
 	if in := c.Role; in != nil {
@@ -75,7 +75,7 @@ func tokenParameters(c *TokenCall) []byte {
 		o.text("externalId", in.ExternalID)
 		o.text("sourceIdentity", in.SourceID)
 		o.text("policy", in.Policy)
-		tokenLists(&o, in)
+		stsLists(&o, in)
 	}
 	if c.Seconds != 0 {
 		o.number("durationSeconds", int64(c.Seconds))
@@ -87,8 +87,8 @@ func tokenParameters(c *TokenCall) []byte {
 	return o.b
 }
 
-// tokenLists writes the policy ARNs, tags and transitive tag keys of an AssumeRole request.
-func tokenLists(o *object, in *identity.AssumeRole) {
+// stsLists writes the policy ARNs, tags and transitive tag keys of an AssumeRole request.
+func stsLists(o *object, in *identity.AssumeRole) {
 	if len(in.PolicyARNs) > 0 {
 		o.name("policyArns")
 		o.b = append(o.b, '[')
@@ -116,8 +116,8 @@ func tokenLists(o *object, in *identity.AssumeRole) {
 	}
 }
 
-// tokenElements returns the responseElements of an STS request, or nil if it issued no credentials.
-func tokenElements(c *TokenCall) []byte {
+// stsElements returns the responseElements of an STS request, or nil if it issued no credentials.
+func stsElements(c *STSCall) []byte {
 	if c.AccessKeyID == "" {
 		return nil
 	}
@@ -127,12 +127,12 @@ func tokenElements(c *TokenCall) []byte {
 	o.text("accessKeyId", c.AccessKeyID)
 	o.text("expiration", c.Expires.UTC().Format(dateLayout))
 	o.end()
-	if c.Role != nil && c.Became != nil {
+	if c.Role != nil && c.Session != nil {
 		o.begin("assumedRoleUser")
-		o.text("assumedRoleId", c.Became.Who.UserID)
-		o.text("arn", c.Became.Who.ARN)
+		o.text("assumedRoleId", c.Session.Who.UserID)
+		o.text("arn", c.Session.Who.ARN)
 		o.end()
-		o.text("sourceIdentity", c.Became.SourceIdentity)
+		o.text("sourceIdentity", c.Session.SourceIdentity)
 	}
 	o.end()
 	return o.b

@@ -145,8 +145,8 @@ func TestObserve(t *testing.T) {
 		if named := o.Operation != ""; named != (o.Input != nil) || named != (o.Call.Caller.Account == "1") {
 			t.Errorf("%s comes with the input %v of %v", o.Operation, o.Input, o.Call.Caller)
 		}
-		if (o.Output != nil) != (o.Status == http.StatusOK) || (o.Fault != nil) == (o.Status == http.StatusOK) {
-			t.Errorf("%s with status %d comes with the output %v, the fault %v", o.Operation, o.Status, o.Output, o.Fault)
+		if (o.Output != nil) != (o.Status == http.StatusOK) || (o.Err != nil) == (o.Status == http.StatusOK) {
+			t.Errorf("%s with status %d comes with the output %v, the fault %v", o.Operation, o.Status, o.Output, o.Err)
 		}
 		seen = append(seen, Outcome{Operation: o.Operation, Code: o.Code, Status: o.Status})
 	}

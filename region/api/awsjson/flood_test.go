@@ -71,7 +71,7 @@ func TestSDKRetriesWhenOverloaded(t *testing.T) {
 				}
 			},
 		})
-		s := httpserver.New(httpserver.Config{Handler: h, Turns: queue})
+		s := httpserver.New(httpserver.Config{Handler: h, FairQueue: queue})
 		l := pipeListener{conns: make(chan net.Conn), closed: make(chan struct{})}
 		go func() { _ = s.Serve(l) }()
 		transport := &http.Transport{DialContext: l.dial}

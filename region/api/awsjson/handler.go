@@ -66,8 +66,8 @@ type Outcome struct {
 	// Input is nil if the request was not decoded. Output is nil if the operation returned none.
 	Input  kmsapi.Input
 	Output any
-	// Fault is the API error returned to the client, or nil on success.
-	Fault *kmsapi.Error
+	// Err is the API error returned to the client, or nil on success.
+	Err *kmsapi.Error
 }
 
 // AuditRejection returns the audit entry for a request that was rejected before the Region could
@@ -78,7 +78,7 @@ func (o *Outcome) AuditRejection(now func() int64) (c audit.Call, ok bool) {
 	if !known || o.Call.Recorded || o.Call.Forwarded || o.Call.Caller.Account == "" {
 		return c, false
 	}
-	return audit.Call{Operation: op, Call: o.Call, Input: o.Input, Output: o.Output, Fault: o.Fault, At: now()}, true
+	return audit.Call{Operation: op, Call: o.Call, Input: o.Input, Output: o.Output, Fault: o.Err, At: now()}, true
 }
 
 // A Handler serves KMS API requests. Create one with New.
@@ -116,8 +116,8 @@ type Request struct {
 	Forwarded bool
 	// SourceIP is the client's IP address, or empty if unknown.
 	SourceIP string
-	// Answer receives the response headers. If it is nil, a new map is allocated.
-	Answer http.Header
+	// If ResponseHeader is nil, a new map is allocated.
+	ResponseHeader http.Header
 }
 
 // A Response is an API response, independent of its transport.
@@ -141,17 +141,17 @@ func (h *Handler) Handle(ctx context.Context, q Request) Response {
 	call.Injected = directive.Effect // the name of the injected fault, for the audit log
 	call.Nonce = directive.Nonce
 	if !known {
-		return h.rejectUnknownOperation(call, q.Answer, start)
+		return h.rejectUnknownOperation(call, q.ResponseHeader, start)
 	}
 	// To inject a fault, the gateway may have a request authenticated but not executed, which tells it the
 	// caller. This is unrelated to the DryRun parameter of KMS.
 	if directive.DryRun {
-		return h.dryRun(op, call, directive, q.Answer)
+		return h.dryRun(op, call, directive, q.ResponseHeader)
 	}
 	in, out, body, err := h.execute(ctx, op, call)
 	if err != nil {
 		status, body := h.errorResponse(call, op.Name, in, err, start)
-		return Response{Status: status, Header: h.header(q.Answer, call), Body: body}
+		return Response{Status: status, Header: h.header(q.ResponseHeader, call), Body: body}
 	}
 	outcome := Outcome{
 		Operation: op.Name,
@@ -162,7 +162,7 @@ func (h *Handler) Handle(ctx context.Context, q Request) Response {
 		Output:    out,
 	}
 	h.finish(outcome, slog.LevelDebug)
-	return Response{Status: http.StatusOK, Header: h.header(q.Answer, call), Body: body}
+	return Response{Status: http.StatusOK, Header: h.header(q.ResponseHeader, call), Body: body}
 }
 
 // rejectUnknownOperation logs and responds to a request that names no KMS operation.
@@ -262,7 +262,7 @@ func (h *Handler) dryRun(op *kmsapi.Operation, call *kmsapi.Call, d inject.Direc
 			Status:    apiErr.StatusCode(),
 			Call:      call,
 			Input:     in,
-			Fault:     apiErr,
+			Err:       apiErr,
 		}, slog.LevelDebug)
 	}
 	call.Set(inject.CallerHeader, call.Caller.ARN)
@@ -324,7 +324,7 @@ func (h *Handler) errorResponse(
 		Took:      time.Since(start),
 		Call:      call,
 		Input:     in,
-		Fault:     apiErr,
+		Err:       apiErr,
 	}, level)
 	return status, apiErr.Body()
 }
@@ -355,7 +355,7 @@ func loggableMessage(f *kmsapi.Error) string {
 func (h *Handler) finish(o Outcome, level slog.Level) {
 	if h.config.Log.Enabled(context.Background(), level) {
 		h.config.Log.Log(context.Background(), level, "request", "request", o.Call.RequestID, "operation", o.Operation,
-			"account", o.Call.Caller.Account, "status", o.Status, "code", o.Code, "why", loggableMessage(o.Fault),
+			"account", o.Call.Caller.Account, "status", o.Status, "code", o.Code, "why", loggableMessage(o.Err),
 			"took", o.Took)
 	}
 	if h.config.Observe != nil {

@@ -28,10 +28,10 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	write(w, h.Handle(r.Context(), Request{
-		ID:       w.Header().Get(RequestIDHeader),
-		Raw:      kmsapi.Raw{Host: r.Host, Query: r.URL.RawQuery, Header: r.Header, Body: body},
-		SourceIP: sourceIP(r),
-		Answer:   w.Header(),
+		ID:             w.Header().Get(RequestIDHeader),
+		Raw:            kmsapi.Raw{Host: r.Host, Query: r.URL.RawQuery, Header: r.Header, Body: body},
+		SourceIP:       sourceIP(r),
+		ResponseHeader: w.Header(),
 	}))
 }
 

@@ -33,7 +33,7 @@ func TestRejectedRequestHidesCustomMaterial(t *testing.T) {
 		var observed []byte
 		h := New(Config{
 			Dispatch: new(fake).dispatch, Verifier: trustingVerifier{}, Admit: throttle, Log: slog.New(slog.DiscardHandler),
-			Observe: func(o Outcome) { observed, _ = json.Marshal([]any{o.Input, o.Fault.Message}) },
+			Observe: func(o Outcome) { observed, _ = json.Marshal([]any{o.Input, o.Err.Message}) },
 		})
 		body := `{"KeySpec": "` + tt.keySpec + `", "Tags": [{"TagKey": "team", "TagValue": "billing"},
 			{"TagKey": "_custom_key_material_", "TagValue": "` + tt.value + `"}]}`

@@ -38,7 +38,7 @@ var errOverloaded = errors.New("too many requests from this account are queued")
 // FairQueue gives each account an equal share of CPU time, however many requests it sends. A
 // request must hold one of a limited number of slots to run. Several servers can share a queue.
 //
-//	s := httpserver.New(httpserver.Config{Turns: queue, …})
+//	s := httpserver.New(httpserver.Config{FairQueue: queue, …})
 //	err := httpserver.AcquireSlot(r)     // in the handler, after reading the body
 //	queue.SetAccount(accessKey, account) // after verifying the signature
 //

@@ -107,7 +107,7 @@ func TestFloodDoesNotDelayOtherAccounts(t *testing.T) {
 				served.WriteByte('f')
 				time.Sleep(time.Millisecond)
 			})
-			inVirtualTime(t, httpserver.Config{Handler: handler, Turns: queue}, func(t *testing.T, s *httpserver.Server, dial func() *client) {
+			inVirtualTime(t, httpserver.Config{Handler: handler, FairQueue: queue}, func(t *testing.T, s *httpserver.Server, dial func() *client) {
 				c := dial()
 				c.send(signedWith("quiet")) // a second active account disables soloFactor
 				c.receive()
@@ -147,7 +147,7 @@ func TestOverloadedAccountIsRejected(t *testing.T) {
 		}
 		time.Sleep(4 * time.Second)
 	})
-	inVirtualTime(t, httpserver.Config{Handler: slow, Turns: queue}, func(t *testing.T, s *httpserver.Server, dial func() *client) {
+	inVirtualTime(t, httpserver.Config{Handler: slow, FairQueue: queue}, func(t *testing.T, s *httpserver.Server, dial func() *client) {
 		call := func(key, want string, within time.Duration) {
 			t.Helper()
 			c, start := dial(), time.Now()
@@ -203,7 +203,7 @@ func TestSlotIsReleasedExplicitly(t *testing.T) {
 				})
 				queue := httpserver.NewFairQueue(1)
 				queue.SetAccount("first", "1")
-				inVirtualTime(t, httpserver.Config{Handler: h, Turns: queue}, func(t *testing.T, s *httpserver.Server, dial func() *client) {
+				inVirtualTime(t, httpserver.Config{Handler: h, FairQueue: queue}, func(t *testing.T, s *httpserver.Server, dial func() *client) {
 					send := func(key string) {
 						text := signedWith(key)
 						if path == "in process" {

@@ -20,7 +20,7 @@ func (s *Server) ServeInProcess(ctx context.Context, r *http.Request, deadline t
 		return http.ErrServerClosed
 	}
 	defer s.endInProcess()
-	v := &inProcessContext{caller: ctx, server: s.ctx, deadline: deadline, slot: s.config.Turns.newSlot()}
+	v := &inProcessContext{caller: ctx, server: s.ctx, deadline: deadline, slot: s.config.FairQueue.newSlot()}
 	a := bufferedResponse{header: resp.Header}
 	defer func() {
 		if recover() != nil { // http.ErrAbortHandler; recoverPanics handles all others

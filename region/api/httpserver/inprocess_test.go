@@ -18,7 +18,7 @@ import (
 func TestServeInProcess(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var after time.Duration // how long the last handler waited for cancellation
-		s := httpserver.New(httpserver.Config{Turns: httpserver.NewFairQueue(1), Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		s := httpserver.New(httpserver.Config{FairQueue: httpserver.NewFairQueue(1), Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			body, _ := io.ReadAll(r.Body)
 			if err := httpserver.AcquireSlot(r); err != nil {
 				t.Error(err)

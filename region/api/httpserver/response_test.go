@@ -78,7 +78,7 @@ func TestAttackUnreadResponsesHoldNoSlot(t *testing.T) {
 		}
 		_, _ = io.WriteString(w, largeBody)
 	})
-	config := httpserver.Config{Handler: large, Turns: httpserver.NewFairQueue(1)}
+	config := httpserver.Config{Handler: large, FairQueue: httpserver.NewFairQueue(1)}
 	inVirtualTime(t, config, func(t *testing.T, s *httpserver.Server, dial func() *client) {
 		defer s.Close()
 		for range 10 {

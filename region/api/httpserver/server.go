@@ -28,8 +28,8 @@ type Config struct {
 	Handler http.Handler
 	// Names lists host names to accept in addition to those that [Guard] always allows.
 	Names []string
-	// Turns is the fair queue used by AcquireSlot. If it is nil, AcquireSlot never blocks.
-	Turns *FairQueue
+	// FairQueue is used by AcquireSlot. If it is nil, AcquireSlot never blocks.
+	FairQueue *FairQueue
 	// Memory is the limit that this server shares with others. If it is nil, the server has its own.
 	Memory *Memory
 	// Closed, if set, is called after each connection closes.
@@ -122,7 +122,7 @@ func (s *Server) Serve(l net.Listener) error {
 // returns nil if the server is closing, or is full and cannot evict another.
 func (s *Server) admit(accepted net.Conn) *trackedConn {
 	tc := newTrackedConn(accepted, s.config.Memory)
-	tc.slot = s.config.Turns.newSlot()
+	tc.slot = s.config.FairQueue.newSlot()
 	fdlimit.Admit(tc, accepted)
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -29,8 +29,8 @@ func DevelopmentKeys(c *layout.Cluster, d *identity.Directory) Development {
 	switch {
 	case !permitted:
 		return Development{
-			Why: "the active identity file defines its own access keys or disables this one; set `developmentKeys: " +
-				"true` in the file to enable it",
+			Why: "the active identity file defines its own access keys or disables this one; set " +
+				"`developmentKeys: true` in the file to enable it",
 		}
 	case exposed && !c.PublicCredentials:
 		return Development{

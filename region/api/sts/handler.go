@@ -60,7 +60,7 @@ type Outcome struct {
 	Role                 *identity.AssumeRole // parsed AssumeRole input, if any
 	Seconds              int32                // requested session duration; 0 means the default
 	Issued               *sessions.Issued     // the new session, if any; contains its secret key
-	Fault                *kmsapi.Error        // API error; nil on success
+	Err                  *kmsapi.Error        // nil on success
 }
 
 // A Handler serves STS requests. Create one with New.
@@ -96,7 +96,7 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if apiErr != nil {
 		apiErr = toSTSError(apiErr)
 	}
-	outcome.Fault = apiErr
+	outcome.Err = apiErr
 	if h.config.Observe != nil {
 		h.config.Observe(outcome)
 	}

@@ -19,7 +19,7 @@ const version = "2011-06-15"
 // Limits on request parameters.
 const (
 	maxParameters = 300
-	maxMembers    = 60 // items per list; operations enforce lower limits
+	maxListItems  = 60 // operations enforce lower limits
 )
 
 // parameters holds a request's form parameters and tracks which ones have been read.
@@ -72,7 +72,7 @@ func (p *parameters) text(name string) string {
 // list returns the items of a list encoded as Name.member.N or Name.member.N.Field.
 func (p *parameters) list(name, field string) []string {
 	var list []string
-	for i := 1; i <= maxMembers; i++ {
+	for i := 1; i <= maxListItems; i++ {
 		member := name + ".member." + strconv.Itoa(i)
 		if field != "" {
 			member += "." + field

@@ -34,18 +34,18 @@ func handler(t testing.TB) *Handler {
 	if err != nil {
 		t.Fatal(err)
 	}
-	keeper, err := sessions.Open(sessions.Config{
+	store, err := sessions.Open(sessions.Config{
 		File: "../../../keyengine/identity/testdata/identity.yaml", Partition: "aws", Seal: key, Random: rand.Reader, Cluster: &layout.Cluster{}, Logger: slog.New(slog.DiscardHandler),
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
-	known, err := keeper.Find("AKIAALICE00000000001", "", time.Now())
+	known, err := store.Find("AKIAALICE00000000001", "", time.Now())
 	if err != nil {
 		t.Fatal(err)
 	}
 	return New(Config{
-		Verifier: fixedVerifier{known.Caller}, Sessions: keeper, Partition: "aws", Region: "us-east-1",
+		Verifier: fixedVerifier{known.Caller}, Sessions: store, Partition: "aws", Region: "us-east-1",
 		RequestID: func() string { return "r-1" }, Now: time.Now, Logger: slog.New(slog.DiscardHandler),
 	})
 }

@@ -50,7 +50,7 @@ func (c *Client) state() (*Cluster, error) {
 		return nil, keymanager.Errorf(keymanager.ClusterNotFound,
 			"%.100q is not a valid CloudHSM cluster ID", c.store.Cluster)
 	}
-	cluster, err := c.cluster.Now()
+	cluster, err := c.cluster.Load()
 	if err != nil || cluster.Region != c.store.Region {
 		return nil, keymanager.Errorf(keymanager.ClusterNotFound,
 			"CloudHSM cluster %s not found in %s: %v", c.store.Cluster, c.store.Region, err)

@@ -103,7 +103,7 @@ func (c *Client) Close() error {
 // Check tests the health of the custom key store. It implements keymanager.Manager.
 func (c *Client) Check(ctx context.Context, use keymanager.Use) error {
 	var r HealthResponse
-	request := AboutRequest{Metadata{Operation: use.Operation, Request: use.RequestID}}
+	request := MetadataRequest{Metadata{Operation: use.Operation, Request: use.RequestID}}
 	if err := c.call(ctx, "/health", request, &r); err != nil {
 		return err
 	}
@@ -132,7 +132,7 @@ func (c *Client) Check(ctx context.Context, use keymanager.Use) error {
 // Key checks that the key exists in the custom key store. It implements keymanager.Manager.
 func (c *Client) Key(ctx context.Context, use keymanager.Use) error {
 	var r KeyResponse
-	if err := c.call(ctx, "/keys/"+use.Key+"/metadata", AboutRequest{metadataOf(use)}, &r); err != nil {
+	if err := c.call(ctx, "/keys/"+use.Key+"/metadata", MetadataRequest{metadataOf(use)}, &r); err != nil {
 		return err
 	}
 	switch {

@@ -43,7 +43,7 @@ func newStore(t *testing.T) *store {
 	if err != nil {
 		t.Fatal(err)
 	}
-	w, done := xksproxy.NewWire(), make(chan error)
+	w, done := xksproxy.NewMemListener(), make(chan error)
 	ctx, stop := context.WithCancel(t.Context())
 	go func() { done <- p.Serve(ctx, w) }()
 	t.Cleanup(func() {
@@ -232,7 +232,7 @@ func TestMutualTLS(t *testing.T) {
 		s, ctx := newStore(t), t.Context()
 		file := filepath.Join(t.TempDir(), "kms.pem")
 		authority, root := newCluster(t)
-		stranger, _ := newCluster(t)
+		otherCluster, _ := newCluster(t)
 		if err := os.WriteFile(file, root, 0o600); err != nil {
 			t.Fatal(err)
 		}
@@ -249,11 +249,11 @@ func TestMutualTLS(t *testing.T) {
 		}{
 			{"KMS", authority, "eu-west-1", ""},
 			{"KMS in another Region", authority, "us-east-1", keymanager.InvalidTLS},
-			{"another authority", stranger, "eu-west-1", keymanager.InvalidTLS},
+			{"another authority", otherCluster, "eu-west-1", keymanager.InvalidTLS},
 			{"no certificate", new(trust.Identity), "", keymanager.InvalidTLS},
 		} {
 			o, err := s.options, error(nil)
-			if o.Certificate, err = tt.authority.Outside(xks.KMSName(tt.region)); err != nil {
+			if o.Certificate, err = tt.authority.ExternalClientCert(xks.KMSName(tt.region)); err != nil {
 				t.Fatal(err)
 			}
 			client := xks.New(s.settings, o)
@@ -364,7 +364,7 @@ func clientFor(t *testing.T, handler http.HandlerFunc) *xks.Client {
 	if err := errors.Join(os.WriteFile(file, authority.PEM(), 0o600), xks.Route{Address: "a:1", Authority: file}.Save(routes, host)); err != nil {
 		t.Fatal(err)
 	}
-	w, server := xksproxy.NewWire(), &http.Server{Handler: handler, ErrorLog: slog.NewLogLogger(slog.DiscardHandler, 0)}
+	w, server := xksproxy.NewMemListener(), &http.Server{Handler: handler, ErrorLog: slog.NewLogLogger(slog.DiscardHandler, 0)}
 	go func() { _ = server.Serve(tls.NewListener(w, &tls.Config{Certificates: []tls.Certificate{*leaf}})) }()
 	client := xks.New(keymanager.Settings{Endpoint: "https://" + host, Path: "/kms/xks/v1"}, xks.Options{Routes: routes, Dial: w.Dial})
 	t.Cleanup(func() { client.Close(); server.Close() })
@@ -396,9 +396,9 @@ func TestVPCEndpointService(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newStore(t)
 		s.settings.VPCEndpointService = "com.amazonaws.vpce.eu-west-1.vpce-svc-1"
-		there := xks.New(s.settings, s.options)
-		defer there.Close()
-		want(t, "a route", there.Check(t.Context(), use(keymanager.ConnectStore, "")), "")
+		sameRegion := xks.New(s.settings, s.options)
+		defer sameRegion.Close()
+		want(t, "a route", sameRegion.Check(t.Context(), use(keymanager.ConnectStore, "")), "")
 		elsewhere := s.settings
 		elsewhere.Region = "us-east-1"
 		away := xks.New(elsewhere, s.options)

@@ -54,8 +54,8 @@ type Metadata struct {
 	Service   string `json:"kmsViaService,omitempty"`
 }
 
-// AboutRequest is the body of a GetHealthStatus or GetKeyMetadata request.
-type AboutRequest struct {
+// MetadataRequest is the body of a GetHealthStatus or GetKeyMetadata request.
+type MetadataRequest struct {
 	Metadata Metadata `json:"requestMetadata"`
 }
 
@@ -126,9 +126,9 @@ func (s *Sealed) Digest(aad []byte) []byte {
 	return sum[:]
 }
 
-// Authenticated returns the AAD that the key manager passes to AES-GCM: aad and metadata, each
+// EncodeAAD returns the AAD that the key manager passes to AES-GCM: aad and metadata, each
 // length-prefixed to keep the encoding unambiguous.
-func Authenticated(aad, metadata []byte) []byte {
+func EncodeAAD(aad, metadata []byte) []byte {
 	b := binary.BigEndian.AppendUint16(make([]byte, 0, 3+len(aad)+len(metadata)), uint16(len(aad)))
 	b = append(b, aad...)
 	b = append(b, byte(len(metadata)))

@@ -26,10 +26,10 @@ func TestPublishedExample(t *testing.T) {
 }
 
 func TestAADEncodingIsUnambiguous(t *testing.T) {
-	if got := Authenticated([]byte("aad"), []byte("m")); string(got) != "\x00\x03aad\x01m" {
-		t.Errorf("Authenticated = %q, want %q", got, "\x00\x03aad\x01m")
+	if got := EncodeAAD([]byte("aad"), []byte("m")); string(got) != "\x00\x03aad\x01m" {
+		t.Errorf("EncodeAAD = %q, want %q", got, "\x00\x03aad\x01m")
 	}
-	if bytes.Equal(Authenticated([]byte("m"), nil), Authenticated(nil, []byte("m"))) {
+	if bytes.Equal(EncodeAAD([]byte("m"), nil), EncodeAAD(nil, []byte("m"))) {
 		t.Error("one passes for the other")
 	}
 }
@@ -42,7 +42,7 @@ func FuzzDecode(f *testing.F) {
 	f.Add([]byte(`{"keySpec":"AES_256","keyUsage":["ENCRYPT",null],"keyStatus":"\ud800"}`))
 	f.Fuzz(func(t *testing.T, message []byte) {
 		for _, v := range []any{
-			new(AboutRequest), new(HealthResponse), new(KeyResponse), new(EncryptRequest), new(EncryptResponse), new(DecryptRequest),
+			new(MetadataRequest), new(HealthResponse), new(KeyResponse), new(EncryptRequest), new(EncryptResponse), new(DecryptRequest),
 			new(DecryptResponse), new(ErrorResponse),
 		} {
 			if Decode(message, v) != nil {

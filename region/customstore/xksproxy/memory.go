@@ -30,7 +30,7 @@ type Memory struct {
 // instance is a running in-memory proxy and its settings.
 type instance struct {
 	settings atomic.Pointer[Settings]
-	wire     *Wire
+	listener *MemListener
 	stop     func() error
 }
 
@@ -41,7 +41,7 @@ func NewMemory() *Memory {
 
 // Options returns the client options needed to reach the in-memory proxies.
 func (m *Memory) Options() xks.Options {
-	return xks.Options{Roots: m.roots, Dial: m.dial, Within: m.within}
+	return xks.Options{Roots: m.roots, Dial: m.dial, Within: m.withTimeout}
 }
 
 // Change updates the settings of the proxy for host, starting the proxy if needed.
@@ -67,7 +67,7 @@ func (m *Memory) Change(host string, change func(*Settings) error) error {
 }
 
 func (m *Memory) start(host string) (*instance, error) {
-	k := &instance{wire: NewWire()}
+	k := &instance{listener: NewMemListener()}
 	k.settings.Store(newSettings())
 	p, err := newProxy(host, k.settings.Load, slog.New(slog.DiscardHandler))
 	if err != nil {
@@ -77,7 +77,7 @@ func (m *Memory) start(host string) (*instance, error) {
 	m.roots.AddCert(p.certificates.authority.Certificate())
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 1)
-	go func() { done <- p.Serve(ctx, k.wire) }()
+	go func() { done <- p.Serve(ctx, k.listener) }()
 	k.stop = func() error { cancel(); return <-done }
 	return k, nil
 }
@@ -100,12 +100,12 @@ func (m *Memory) dial(ctx context.Context, network, address string) (net.Conn, e
 	if k == nil {
 		return nil, fmt.Errorf("no proxy is running for %s", host)
 	}
-	return k.wire.Dial(ctx, network, address)
+	return k.listener.Dial(ctx, network, address)
 }
 
-// within returns the context for a request to a proxy. It ignores the caller's real-time deadline;
+// withTimeout returns the context for a request to a proxy. It ignores the caller's real-time deadline;
 // only wait can time the request out.
-func (m *Memory) within(ctx context.Context) (context.Context, context.CancelFunc) {
+func (m *Memory) withTimeout(ctx context.Context) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	m.mu.Lock()
 	defer m.mu.Unlock()

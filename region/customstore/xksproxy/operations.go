@@ -32,18 +32,18 @@ func decode[T any](
 	return request, *metadata(request), s.Fault.errorFor(operation)
 }
 
-func aboutMetadata(r *xks.AboutRequest) *xks.Metadata     { return &r.Metadata }
-func encryptMetadata(r *xks.EncryptRequest) *xks.Metadata { return &r.Metadata }
-func decryptMetadata(r *xks.DecryptRequest) *xks.Metadata { return &r.RequestMetadata }
+func requestMetadata(r *xks.MetadataRequest) *xks.Metadata { return &r.Metadata }
+func encryptMetadata(r *xks.EncryptRequest) *xks.Metadata  { return &r.Metadata }
+func decryptMetadata(r *xks.DecryptRequest) *xks.Metadata  { return &r.RequestMetadata }
 
 // operate dispatches a request to the handler of an XKS operation.
 func (s *Settings) operate(operation, key string, body []byte) (response any, meta xks.Metadata, err error) {
 	switch operation {
 	case health:
-		_, meta, err = decode(s, operation, body, aboutMetadata)
+		_, meta, err = decode(s, operation, body, requestMetadata)
 		return s.health(), meta, err
 	case metadata:
-		_, meta, err = decode(s, operation, body, aboutMetadata)
+		_, meta, err = decode(s, operation, body, requestMetadata)
 		if err == nil {
 			response, err = s.describe(key)
 		}
@@ -165,7 +165,7 @@ func (k *Key) seal(plaintext, aad []byte) *xks.Sealed {
 	number := len(k.Materials)
 	aead := cipherOf(k.Materials[number-1])
 	s := &xks.Sealed{Metadata: []byte{byte(number)}, IV: random(aead.NonceSize())}
-	both := aead.Seal(nil, s.IV, plaintext, xks.Authenticated(aad, s.Metadata))
+	both := aead.Seal(nil, s.IV, plaintext, xks.EncodeAAD(aad, s.Metadata))
 	s.Ciphertext, s.Tag = both[:len(plaintext)], both[len(plaintext):]
 	return s
 }
@@ -183,7 +183,7 @@ func (k *Key) open(s *xks.Sealed, aad []byte) (plaintext []byte, ok bool) {
 	if len(s.IV) != aead.NonceSize() {
 		return nil, false
 	}
-	plaintext, err := aead.Open(nil, s.IV, slices.Concat(s.Ciphertext, s.Tag), xks.Authenticated(aad, s.Metadata))
+	plaintext, err := aead.Open(nil, s.IV, slices.Concat(s.Ciphertext, s.Tag), xks.EncodeAAD(aad, s.Metadata))
 	return plaintext, err == nil
 }
 

@@ -72,12 +72,12 @@ func Open(dir, host string, log *slog.Logger) (*Proxy, error) {
 		}
 		return s, err
 	})
-	s, err := settings.Now()
+	s, err := settings.Load()
 	if err != nil {
 		return nil, err
 	}
 	p, err := newProxy(host, func() *Settings {
-		s, _ := settings.Now() // on error, Now returns the last valid settings
+		s, _ := settings.Load() // on error, Load returns the last valid settings
 		return s
 	}, log)
 	if err != nil {

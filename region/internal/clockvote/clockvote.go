@@ -32,8 +32,8 @@ type Ballot struct {
 	Clock Interval
 	// Kept is the time of the node's last agreement plus the monotonic time since, or zero if it has had none.
 	Kept time.Time
-	// Leapt means that Clock has gained more than Tolerance on the monotonic clock since that agreement.
-	Leapt bool
+	// Jumped means that Clock has gained more than Tolerance on the monotonic clock since that agreement.
+	Jumped bool
 }
 
 // A Result is the outcome of a vote.
@@ -62,9 +62,9 @@ func Count(ballots []Ballot, quorum int) Result {
 	}
 
 	// The kept time counts as one more clock.
-	backers := near(clocks, At(kept))
-	if !kept.IsZero() && len(backers)+1 >= quorum {
-		return Result{Time: pick(median(backers, kept), own), Agreed: true}
+	agreeing := near(clocks, At(kept))
+	if !kept.IsZero() && len(agreeing)+1 >= quorum {
+		return Result{Time: pick(median(agreeing, kept), own), Agreed: true}
 	}
 	return Result{Time: pick(median(clocks, time.Time{}), own)}
 }
@@ -73,16 +73,16 @@ func Count(ballots []Ballot, quorum int) Result {
 // time while its machine sleeps, but never gains any, so the latest is the best. If a quorum's clocks have leapt,
 // all the machines may have slept.
 func keptTime(ballots []Ballot, quorum int) (kept time.Time) {
-	leapt := 0
+	jumped := 0
 	for _, b := range ballots {
 		if b.Kept.After(kept) {
 			kept = b.Kept
 		}
-		if b.Leapt {
-			leapt++
+		if b.Jumped {
+			jumped++
 		}
 	}
-	if leapt >= quorum {
+	if jumped >= quorum {
 		return time.Time{}
 	}
 	return kept
@@ -139,31 +139,31 @@ func pick(v Interval, own Ballot) time.Time {
 	return v.Earliest
 }
 
-// A Standing is what the other voters' clocks show about the local one.
-type Standing int
+// A Verdict is what the other voters' clocks show about the local one.
+type Verdict int
 
 // The standings of a clock.
 const (
-	Unknown   Standing = iota // too few voters have responded
-	Confirmed                 // it is one of a quorum that agree
-	Disputed                  // clocks disagree, and no quorum shows which is wrong
-	Outvoted                  // a quorum agree with each other, but not with it
+	Unknown   Verdict = iota // too few voters have responded
+	Confirmed                // it is one of a quorum that agree
+	Disputed                 // clocks disagree, and no quorum shows which is wrong
+	Outvoted                 // a quorum agree with each other, but not with it
 )
 
-// Judge compares the local clock with those of the other voters. kept is what the local clock would show if it had
+// Classify compares the local clock with those of the other voters. kept is what the local clock would show if it had
 // not jumped since it was last confirmed, or zero. It counts as one more clock against the local one, but never for
 // it, because a paused machine notices no jump.
-func Judge(own Interval, kept time.Time, others []Interval, quorum int) Standing {
-	backers := len(near(others, own))
+func Classify(own Interval, kept time.Time, others []Interval, quorum int) Verdict {
+	agreeing := len(near(others, own))
 	jumped := !kept.IsZero() && own.distance(At(kept)) > Tolerance
 	switch {
-	case backers+1 >= quorum:
+	case agreeing+1 >= quorum:
 		return Confirmed
 	case agree(others, quorum, Tolerance):
 		return Outvoted
 	case jumped && len(near(others, At(kept)))+1 >= quorum:
 		return Outvoted
-	case backers < len(others):
+	case agreeing < len(others):
 		return Disputed
 	}
 	return Unknown

@@ -18,12 +18,13 @@ const (
 // fresh returns the ballot of a node that has just started, and whose clock is wrong by off.
 func fresh(off time.Duration) Ballot { return Ballot{Clock: At(now.Add(off))} }
 
-func keeping(off, keptOff time.Duration) Ballot {
-	return Ballot{Clock: At(now.Add(off)), Kept: now.Add(keptOff)}
+func (b Ballot) kept(off time.Duration) Ballot {
+	b.Kept = now.Add(off)
+	return b
 }
 
-func leapt(b Ballot) Ballot {
-	b.Leapt = true
+func jumped(b Ballot) Ballot {
+	b.Jumped = true
 	return b
 }
 
@@ -43,24 +44,24 @@ func TestCount(t *testing.T) {
 		want    Result
 	}{
 		{"a single node", 1, []Ballot{fresh(0)}, final},
-		{"the kept time is no second node", 2, []Ballot{keeping(0, 0)}, Result{}},
+		{"the kept time is no second node", 2, []Ballot{fresh(0).kept(0)}, Result{}},
 		{"a fast clock is outvoted", 2, []Ballot{fresh(h), fresh(0), fresh(0)}, final},
 		{"a slow clock is outvoted", 2, []Ballot{fresh(-h), fresh(0), fresh(0)}, final},
-		{"the kept time is outvoted", 2, []Ballot{keeping(0, -h), keeping(0, -h), keeping(-h, -h)}, final},
+		{"the kept time is outvoted", 2, []Ballot{fresh(0).kept(-h), fresh(0).kept(-h), fresh(-h).kept(-h)}, final},
 		{"five minutes apart", 2, []Ballot{fresh(5 * m), fresh(0)}, agreed},
 		{"more than that", 2, []Ballot{fresh(5*m + s), fresh(0)}, Result{Time: now}},
 		{"three different clocks", 2, []Ballot{fresh(-h), fresh(0), fresh(h)}, Result{Time: now}},
-		{"the kept time picks among agreeing clocks", 2, []Ballot{keeping(-m, 0), fresh(0)}, agreed},
-		{"the kept time breaks a tie", 2, []Ballot{leapt(keeping(h, 0)), fresh(0)}, agreed},
-		{"so does a peer's", 2, []Ballot{fresh(0), keeping(-h, 0)}, agreed},
-		{"a short sleep counts in a tie", 2, []Ballot{keeping(0, -4*m), fresh(-h)}, agreed},
-		{"a paused machine has lost time", 2, []Ballot{keeping(-h, -h), keeping(0, 0)}, agreed},
-		{"the kept time backs neither", 2, []Ballot{keeping(0, -2*h), fresh(-h)}, undecided},
-		{"a sleep as long as the error", 2, []Ballot{leapt(keeping(0, -h)), leapt(keeping(-h, -h))}, undecided},
-		{"two of five and the kept time", 3, []Ballot{keeping(0, 0), fresh(0), fresh(-h)}, agreed},
-		{"one of five and the kept time", 3, []Ballot{keeping(0, 0), fresh(-h), fresh(-h)}, undecided},
+		{"the kept time picks among agreeing clocks", 2, []Ballot{fresh(-m).kept(0), fresh(0)}, agreed},
+		{"the kept time breaks a tie", 2, []Ballot{jumped(fresh(h).kept(0)), fresh(0)}, agreed},
+		{"so does a peer's", 2, []Ballot{fresh(0), fresh(-h).kept(0)}, agreed},
+		{"a short sleep counts in a tie", 2, []Ballot{fresh(0).kept(-4 * m), fresh(-h)}, agreed},
+		{"a paused machine has lost time", 2, []Ballot{fresh(-h).kept(-h), fresh(0).kept(0)}, agreed},
+		{"the kept time backs neither", 2, []Ballot{fresh(0).kept(-2 * h), fresh(-h)}, undecided},
+		{"a sleep as long as the error", 2, []Ballot{jumped(fresh(0).kept(-h)), jumped(fresh(-h).kept(-h))}, undecided},
+		{"two of five and the kept time", 3, []Ballot{fresh(0).kept(0), fresh(0), fresh(-h)}, agreed},
+		{"one of five and the kept time", 3, []Ballot{fresh(0).kept(0), fresh(-h), fresh(-h)}, undecided},
 		{"one machine has one time", 2, []Ballot{fresh(0), distant(s / 10), distant(s / 10)}, final},
-		{"a slow link loses no kept time", 2, []Ballot{keeping(0, 0), distant(2 * s), distant(2 * s)}, final},
+		{"a slow link loses no kept time", 2, []Ballot{fresh(0).kept(0), distant(2 * s), distant(2 * s)}, final},
 		{
 			"a slow link hides no fast clock", 2,
 			[]Ballot{fresh(s), distant(2 * s)},
@@ -77,7 +78,7 @@ func TestJudge(t *testing.T) {
 	for _, tc := range []struct {
 		quorum int
 		others []time.Duration
-		want   Standing
+		want   Verdict
 	}{
 		{1, nil, Confirmed},
 		{2, nil, Unknown},
@@ -91,7 +92,7 @@ func TestJudge(t *testing.T) {
 		for _, off := range tc.others {
 			others = append(others, At(now.Add(off)))
 		}
-		if got := Judge(At(now), time.Time{}, others, tc.quorum); got != tc.want {
+		if got := Classify(At(now), time.Time{}, others, tc.quorum); got != tc.want {
 			t.Errorf("beside %v, with a quorum of %d: got standing %d, want %d", tc.others, tc.quorum, got, tc.want)
 		}
 	}
@@ -103,7 +104,7 @@ func TestJudgeWithKeptTime(t *testing.T) {
 		quorum int
 		kept   time.Duration
 		others []time.Duration
-		want   Standing
+		want   Verdict
 	}{
 		{"a jump away from the only peer", 2, -h, []time.Duration{-h}, Outvoted},
 		{"the peer has jumped", 2, 0, []time.Duration{h}, Disputed},
@@ -118,7 +119,7 @@ func TestJudgeWithKeptTime(t *testing.T) {
 		for _, off := range tc.others {
 			others = append(others, At(now.Add(off)))
 		}
-		if got := Judge(At(now), now.Add(tc.kept), others, tc.quorum); got != tc.want {
+		if got := Classify(At(now), now.Add(tc.kept), others, tc.quorum); got != tc.want {
 			t.Errorf("%s: got standing %d, want %d", tc.name, got, tc.want)
 		}
 	}

@@ -27,18 +27,18 @@ type Policy struct {
 	Self   string // this node's Raft server ID
 	Checks int    // how long the leader waits for a majority, for the gateway, and for each invited voter
 
-	term      uint64
-	alone     int    // consecutive checks in term without a majority
-	unreached int    // consecutive checks without the gateway
-	invitee   string // the voter that had the latest turn, or ""
-	turnEnd   int    // the value of alone at which that turn ends; 0 if none has begun
-	doublings int    // of the wait for a majority; one for each term that ended during a handover
+	term       uint64
+	noMajority int    // consecutive checks in term without a majority
+	unreached  int    // consecutive checks without the gateway
+	invitee    string // the voter that had the latest turn, or ""
+	inviteEnd  int    // the value of noMajority at which that turn ends; 0 if none has begun
+	doublings  int    // of the wait for a majority; one for each term that ended during a handover
 }
 
 // Reset records that a leader has a majority, even if that is another node. It ends the backoff.
 func (p *Policy) Reset() {
-	p.alone = 0
-	p.turnEnd = 0
+	p.noMajority = 0
+	p.inviteEnd = 0
 	p.doublings = 0
 }
 
@@ -51,7 +51,7 @@ func (p *Policy) Observe(c Check) (invitee string) {
 	if c.Term != p.term {
 		p.beginTerm(c.Term)
 	}
-	p.alone++
+	p.noMajority++
 	if c.Majority {
 		p.Reset()
 	}
@@ -61,28 +61,28 @@ func (p *Policy) Observe(c Check) (invitee string) {
 	}
 
 	servesAlone := c.Ready && p.unreached < p.Checks
-	if p.alone < p.Checks<<p.doublings || servesAlone || len(c.Candidates) == 0 {
+	if p.noMajority < p.Checks<<p.doublings || servesAlone || len(c.Candidates) == 0 {
 		return ""
 	}
-	if p.alone >= p.turnEnd {
-		p.turnEnd = p.alone + p.Checks
-		p.invitee = inTurnOrder(c.Candidates, cmp.Or(p.invitee, p.Self))[0]
+	if p.noMajority >= p.inviteEnd {
+		p.inviteEnd = p.noMajority + p.Checks
+		p.invitee = inviteOrder(c.Candidates, cmp.Or(p.invitee, p.Self))[0]
 	}
 	return p.invitee
 }
 
 func (p *Policy) beginTerm(term uint64) {
-	if p.turnEnd > 0 {
+	if p.inviteEnd > 0 {
 		p.doublings = min(p.doublings+1, maxDoublings)
 	}
 	p.term = term
-	p.alone = 0
-	p.turnEnd = 0
+	p.noMajority = 0
+	p.inviteEnd = 0
 }
 
-// inTurnOrder returns ids in the order of their turns: ascending from the first that is greater than after, and then
+// inviteOrder returns ids in the order of their turns: ascending from the first that is greater than after, and then
 // from the least.
-func inTurnOrder(ids []string, after string) []string {
+func inviteOrder(ids []string, after string) []string {
 	sorted := slices.Sorted(slices.Values(ids))
 	first := max(0, slices.IndexFunc(sorted, func(id string) bool { return id > after }))
 	return slices.Concat(sorted[first:], sorted[:first])

@@ -45,9 +45,9 @@ type beforeImage struct {
 // MultiRegionKey is a multi-Region key that an Entry changed.
 type MultiRegionKey struct {
 	Ref keyengine.Ref
-	// Settled is set once DescribeKey has shown the key, as of this record or a later one, in a
+	// Stable is set once DescribeKey has shown the key, as of this record or a later one, in a
 	// state other than Creating and Updating.
-	Settled atomic.Bool
+	Stable atomic.Bool
 }
 
 // Age returns the time since the record was applied. It is the larger of the time elapsed on the
@@ -167,14 +167,14 @@ func (j *Journal) Entries() []*Entry {
 	return entries
 }
 
-// Settle sets [MultiRegionKey.Settled] for ref in the records up to seq.
-func (j *Journal) Settle(ref keyengine.Ref, seq uint64) {
+// MarkStable sets [MultiRegionKey.Stable] for ref in the records up to seq.
+func (j *Journal) MarkStable(ref keyengine.Ref, seq uint64) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	for _, e := range j.entries {
 		for _, k := range e.keys {
 			if e.Seq <= seq && k.Ref == ref {
-				k.Settled.Store(true)
+				k.Stable.Store(true)
 			}
 		}
 	}

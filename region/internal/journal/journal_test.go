@@ -119,15 +119,15 @@ func TestSettleAffectsOnlyEarlierChangesOfOneKey(t *testing.T) {
 	for i, row := range []string{"f/1/mrk-a", "f/1/mrk-b", "f/1/mrk-a", "f/1/mrk-a"} {
 		j.Append(change(uint64(i+1), row), time.Time{})
 	}
-	j.Settle(keyengine.Ref{Account: "1", KeyID: "mrk-a"}, 3)
-	var settled []uint64
+	j.MarkStable(keyengine.Ref{Account: "1", KeyID: "mrk-a"}, 3)
+	var stable []uint64
 	for _, e := range j.Entries() {
-		if e.MultiRegionKeys()[0].Settled.Load() {
-			settled = append(settled, e.Seq)
+		if e.MultiRegionKeys()[0].Stable.Load() {
+			stable = append(stable, e.Seq)
 		}
 	}
-	if want := []uint64{3, 1}; !slices.Equal(settled, want) {
-		t.Errorf("records %v are settled, want %v", settled, want)
+	if want := []uint64{3, 1}; !slices.Equal(stable, want) {
+		t.Errorf("records %v are settled, want %v", stable, want)
 	}
 }
 

@@ -52,7 +52,7 @@ func nodeMetrics() []metric[sample] {
 			func(r *sample) float64 { return float64(r.region.Queued) }),
 		counter("meridian_proposer_refused_commands_total",
 			"Write commands throttled because the group commit queue was too long.",
-			func(r *sample) float64 { return float64(r.region.TurnedOff) }),
+			func(r *sample) float64 { return float64(r.region.Throttled) }),
 	}
 	all = append(all, raftMetrics()...)
 	all = append(all, storeMetrics()...)

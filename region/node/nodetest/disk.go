@@ -122,7 +122,7 @@ func (m *Machine) commit(do func() error) error {
 	}
 	*m.tornLog = t.apply(before, after)
 	close(t.fired)
-	<-m.gone
+	<-m.killed
 	return nil
 }
 

@@ -24,20 +24,20 @@ const wrongRingAdvice = "name the key ring that was saved with this backup, or a
 // Begun describes the state from which a recovered or restored Region starts.
 type Begun struct {
 	statedb.Rewritten
-	Life      uint64        // latest life (recovery epoch) in the snapshot; the new one must be greater
+	Life      uint64        // latest life in the snapshot; the new one must be greater
 	Ring      *keyring.Ring // the key ring of the new history
 	Unwrapped int           // key materials that the old ring decrypted: all that are not Lost
 	// WrongLeaves is set together with [ErrWrongRing]; see [region.WrongLeaves].
 	WrongLeaves map[uint64]keyengine.Ref
 }
 
-// Begin prepares the state from which a recovered or restored Region starts. It rewrites the snapshot in, up to
+// Begin builds the state from which a recovered or restored Region starts. It rewrites the snapshot in, up to
 // the restore point in o, to the file to, which must not exist. It leaves no file behind on failure. The result has
 // a copy (fork) of ring for the new Region.
 //
 // Begin unwraps every key material with ring, the key ring of the old history, and fails with [ErrWrongRing] if
 // one does not decrypt. Material whose wrapping key (leaf) the ring has destroyed was deleted after the snapshot
-// and is reported in Lost. So is material for which o.Opens, if set, returns false.
+// and is reported in Lost. So is material for which o.HasLeaf, if set, returns false.
 //
 // If the ring has destroyed the wrapping keys of all of the material, there is nothing to unwrap, so even
 // an unrelated ring would pass. In that case savedWith, the copy of cluster.json that was saved with ring,
@@ -61,12 +61,12 @@ func Begin(
 	var found inspection
 	options := found.observe(o, ring)
 	b.Rewritten, err = statedb.Rewrite(in, to+".scratch", options, out)
-	b.Life = found.life               // the recovery epoch in the rewritten state
-	b.WrongLeaves = found.wrongLeaves // the wrapping keys that failed to unwrap their material
+	b.Life = found.life
+	b.WrongLeaves = found.wrongLeaves
 	if err != nil {
 		return b, err
 	}
-	b.Life = max(b.Life, b.From.Life) // the input snapshot's may be later, and the new epoch must exceed both
+	b.Life = max(b.Life, b.From.Life) // the input snapshot's may be later, and the new life must exceed both
 	b.Unwrapped = found.check.Unwrapped
 	check := found.check             // counts the materials by result: unwrapped, failed, or wrapping key destroyed
 	check.Destroyed += found.dropped // the materials that were left out, and so never tried
@@ -82,7 +82,7 @@ func Begin(
 	return b, out.Sync()
 }
 
-// inspection is what Begin learns about a snapshot while statedb.Rewrite copies it.
+// inspection is what Prepare learns about a snapshot while statedb.Rewrite copies it.
 type inspection struct {
 	life        uint64
 	nextLeaf    uint64
@@ -94,7 +94,7 @@ type inspection struct {
 // observe returns o with hooks that fill in i, and that leave out the key material whose wrapping key
 // ring has destroyed. The hooks that o already has still run.
 func (i *inspection) observe(o statedb.RewriteOptions, ring *keyring.Ring) statedb.RewriteOptions {
-	wanted, look := o.Opens, o.Look
+	wanted, inspect := o.Opens, o.Look
 	o.Opens = func(leaf uint64) bool {
 		held := ring.HasLeaf(leaf) && (wanted == nil || wanted(leaf))
 		if !held {
@@ -109,8 +109,8 @@ func (i *inspection) observe(o statedb.RewriteOptions, ring *keyring.Ring) state
 		if i.check.Failed > 0 {
 			i.wrongLeaves = region.WrongLeaves(r, ring)
 		}
-		if look != nil {
-			look(r)
+		if inspect != nil {
+			inspect(r)
 		}
 	}
 	return o
@@ -137,8 +137,8 @@ func (b Begun) acceptRing(ring *keyring.Ring, check region.RingCheck, savedWith 
 }
 
 // fromOtherHistory reports whether c, the cluster.json saved with ring, shows that the ring does
-// not match the snapshot. That is the case if the ring was copied in an earlier life (recovery
-// epoch) than the snapshot, or in a later one and the Region's ring has been replaced.
+// not match the snapshot. That is the case if the ring was copied in an earlier life
+// than the snapshot, or in a later one and the Region's ring has been replaced.
 func (b Begun) fromOtherHistory(ring *keyring.Ring, c *layout.Cluster) bool {
 	if c == nil || c.ID != ring.ClusterID() {
 		return false

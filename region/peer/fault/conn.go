@@ -40,9 +40,9 @@ type conn struct {
 	done    chan struct{} // closed by Close
 }
 
-func newConn(l *Layer, base net.Conn, dst string, calls bool) *conn {
+func newConn(l *Layer, base net.Conn, dst string, rpc bool) *conn {
 	return &conn{
-		Conn: base, layer: l, dst: dst, rpc: calls,
+		Conn: base, layer: l, dst: dst, rpc: rpc,
 		out: newQueue(), in: newQueue(),
 		readDeadline: newDeadline(), writeDeadline: newDeadline(),
 		done: make(chan struct{}),

@@ -10,11 +10,11 @@ import (
 // NATS, which handles drops and duplicates per message with [Layer.Fate].
 func (l *Layer) Dialer(base Dial) Dial { return l.dialer(base, false) }
 
-// CallDialer is like Dialer, for RPC connections (Raft and forwarding). Drop and duplicate rules
+// RPCDialer is like Dialer, for RPC connections (Raft and forwarding). Drop and duplicate rules
 // randomly reset the connection on a write, leaving the RPC's outcome unknown to the caller.
-func (l *Layer) CallDialer(base Dial) Dial { return l.dialer(base, true) }
+func (l *Layer) RPCDialer(base Dial) Dial { return l.dialer(base, true) }
 
-func (l *Layer) dialer(base Dial, calls bool) Dial {
+func (l *Layer) dialer(base Dial, rpc bool) Dial {
 	return func(ctx context.Context, network, addr string) (net.Conn, error) {
 		dst := (*l.names.Load())(addr)
 		if dst == "" || dst == l.self {
@@ -32,7 +32,7 @@ func (l *Layer) dialer(base Dial, calls bool) Dial {
 			c.Close()
 			return nil, dialError(network, addr, err)
 		}
-		return newConn(l, c, dst, calls), nil
+		return newConn(l, c, dst, rpc), nil
 	}
 }
 

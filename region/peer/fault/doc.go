@@ -11,10 +11,10 @@
 //   - A connection without a rule adds little overhead to each call.
 //
 // Like TCP, this package never drops or duplicates bytes within a connection. Drop and duplicate
-// rules apply to whole NATS messages (see Fate) and reset RPC connections (see CallDialer).
+// rules apply to whole NATS messages (see Fate) and reset RPC connections (see RPCDialer).
 //
 // Create one Layer per node with New, and Set its rules before the first dial. Use Dialer for NATS
-// and CallDialer for Raft and RPCs.
+// and RPCDialer for Raft and RPCs.
 //
 // A connection affected by a rule has up to two goroutines, which exit when it is closed. A Layer
 // has none.

@@ -55,8 +55,8 @@ func TestLayerFollowsStoredTable(t *testing.T) {
 			var mark atomic.Uint64
 			l := New(east1, self, 1)
 			l.Follow(&mark, func() (Table, error) {
-				cut := Rule{Kind: Partition, A: east1, B: west1}
-				return Table{Format: Format, Version: 9, Rules: []Rule{cut}}, nil
+				partition := Rule{Kind: Partition, A: east1, B: west1}
+				return Table{Format: Format, Version: 9, Rules: []Rule{partition}}, nil
 			})
 			near, far := pipe(t, l.Dialer, west1)
 			out := arrivals(far)

@@ -76,7 +76,7 @@ func TestPartitionMatching(t *testing.T) {
 		name      string
 		rule      Rule
 		self, dst string
-		cut       bool
+		partition bool
 	}{
 		{"both ways, from A", Rule{A: "us-east-1", B: "eu-west-1"}, east1, west1, true},
 		{"both ways, from B", Rule{A: "us-east-1", B: "eu-west-1"}, west1, east1, true},
@@ -95,8 +95,8 @@ func TestPartitionMatching(t *testing.T) {
 			tc.rule.Kind = Partition
 			l := New(tc.self, self, 1)
 			set(t, l, tc.rule)
-			if got := l.state.Load().link(l.self, tc.dst).partitioned; got != tc.cut {
-				t.Errorf("cut = %v, want %v", got, tc.cut)
+			if got := l.state.Load().link(l.self, tc.dst).partitioned; got != tc.partition {
+				t.Errorf("cut = %v, want %v", got, tc.partition)
 			}
 		})
 	}
@@ -269,11 +269,11 @@ func TestDelayKeepsOrderAndThroughput(t *testing.T) {
 func TestDelayActsOnBytesByDirection(t *testing.T) {
 	late := Rule{Kind: Delay, A: "us-east-1", B: "eu-west-1", Latency: time.Second, OneWay: true}
 	cases := []struct {
-		name         string
-		dialer, dst  string
-		dial, there  time.Duration
-		back         time.Duration
-		bothWaysRule bool
+		name           string
+		dialer, dst    string
+		dial, outbound time.Duration
+		back           time.Duration
+		bothWaysRule   bool
 	}{
 		{"A dialed", east1, west1, time.Second, time.Second, 0, false},
 		{"B dialed", west1, east1, time.Second, 0, time.Second, false},
@@ -293,8 +293,8 @@ func TestDelayActsOnBytesByDirection(t *testing.T) {
 				}
 				out, in := arrivals(far), arrivals(near)
 				near.Write([]byte("x"))
-				if a := <-out; a.after != tc.there {
-					t.Errorf("there took %v, want %v", a.after, tc.there)
+				if a := <-out; a.after != tc.outbound {
+					t.Errorf("there took %v, want %v", a.after, tc.outbound)
 				}
 				start = time.Now()
 				far.Write([]byte("y"))
@@ -351,7 +351,7 @@ func TestLossResetsCalls(t *testing.T) {
 	set(t, l, Rule{Kind: Drop, A: east1, B: west1, P: 0.25})
 	failed := 0
 	for range 400 {
-		near, far := pipe(t, l.CallDialer, west1)
+		near, far := pipe(t, l.RPCDialer, west1)
 		go io.Copy(io.Discard, far)
 		if _, err := near.Write([]byte("call")); errors.Is(err, syscall.ECONNRESET) {
 			failed++
@@ -393,8 +393,8 @@ func TestFateIsDeterministic(t *testing.T) {
 
 func TestOlderTableIsIgnored(t *testing.T) {
 	l := New(east1, self, 1)
-	cut := Rule{Kind: Partition, A: east1, B: west1}
-	newer := Table{Format: Format, Version: 5, Rules: []Rule{cut}}
+	partition := Rule{Kind: Partition, A: east1, B: west1}
+	newer := Table{Format: Format, Version: 5, Rules: []Rule{partition}}
 	if err := l.Set(newer); err != nil {
 		t.Fatal(err)
 	}

@@ -11,7 +11,7 @@ import (
 
 func TestTableChanges(t *testing.T) {
 	now := time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
-	cut := Rule{Kind: Partition, A: "a", B: "b"}
+	partition := Rule{Kind: Partition, A: "a", B: "b"}
 	slow := Rule{Kind: Delay, A: "a", B: "c", Latency: time.Second}
 	expired := Rule{Kind: Partition, A: "x", B: "y", Until: now}
 	var tab Table
@@ -20,9 +20,9 @@ func TestTableChanges(t *testing.T) {
 		do   func(Table) Table
 		want []Rule
 	}{
-		{"add", func(t Table) Table { return t.With(cut, now) }, []Rule{cut}},
-		{"add one that ends now", func(t Table) Table { return t.With(expired, now) }, []Rule{cut, expired}},
-		{"ended rules go", func(t Table) Table { return t.With(slow, now) }, []Rule{cut, slow}},
+		{"add", func(t Table) Table { return t.With(partition, now) }, []Rule{partition}},
+		{"add one that ends now", func(t Table) Table { return t.With(expired, now) }, []Rule{partition, expired}},
+		{"ended rules go", func(t Table) Table { return t.With(slow, now) }, []Rule{partition, slow}},
 		{"the same again, named the other way", func(t Table) Table {
 			return t.With(Rule{Kind: Partition, A: "b", B: "a", Until: now.Add(1)}, now)
 		}, []Rule{slow, {Kind: Partition, A: "b", B: "a", Until: now.Add(1)}}},
@@ -34,7 +34,7 @@ func TestTableChanges(t *testing.T) {
 			[]Rule{slow, {Kind: Delay, A: "a", B: "c", OneWay: true, Latency: 1}},
 		},
 		{"heal a pair, either order", func(t Table) Table { return t.Without("c", "a", now) }, []Rule{}},
-		{"add again", func(t Table) Table { return t.With(cut, now) }, []Rule{cut}},
+		{"add again", func(t Table) Table { return t.With(partition, now) }, []Rule{partition}},
 		{"heal everything", func(t Table) Table { return t.Without("", "", now) }, []Rule{}},
 	}
 	for i, step := range steps {

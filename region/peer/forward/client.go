@@ -71,9 +71,9 @@ type MemberStatus struct {
 	Last    uint64 `json:"last"`    // index of the last Raft entry on disk
 	Joining bool   `json:"joining"` // the node has not yet persisted that it has joined
 	Level   uint32 `json:"level"`   // highest feature level its binary supports; 0 means the first
-	// Destroyed is the log record up to which the node has completed crypto-shredding: it can no
+	// ShreddedSeq is the log record up to which the node has completed crypto-shredding: it can no
 	// longer decrypt key material deleted at or before that record.
-	Destroyed uint64 `json:"destroyed"`
+	ShreddedSeq uint64 `json:"destroyed"`
 	// Listed has the IDs of the Region's nodes in this node's cluster.json, separated by spaces. It is
 	// read after Destroyed.
 	Listed string `json:"listed,omitempty"`

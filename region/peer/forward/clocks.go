@@ -15,7 +15,7 @@ type Clocks struct {
 	Wall time.Time `json:"wall"` // the source of Region time
 	// Kept is the time on which a majority last agreed, plus the monotonic time since.
 	Kept   time.Time `json:"kept,omitzero"`
-	Leapt  bool      `json:"leapt,omitempty"` // Wall has since jumped ahead, as after a sleep
+	Jumped bool      `json:"leapt,omitempty"` // Wall has since jumped ahead, as after a sleep
 	System time.Time `json:"system,omitzero"` // the clock by which the node checks signatures
 }
 

@@ -22,7 +22,7 @@ func (peer) Reach(context.Context) int       { return 0 }
 func (peer) Invite(uint64)                   {}
 
 func TestClocks(t *testing.T) {
-	want := Clocks{Node: "a/2", Wall: time.Unix(1, 2), Kept: time.Unix(3, 4), Leapt: true, System: time.Unix(5, 6)}
+	want := Clocks{Node: "a/2", Wall: time.Unix(1, 2), Kept: time.Unix(3, 4), Jumped: true, System: time.Unix(5, 6)}
 	node := listen(t, testHello)
 	serve(t, node, Handler(http.NotFoundHandler(), peerWithClocks{clocks: want}))
 	client := NewClient(listen(t, testHello))

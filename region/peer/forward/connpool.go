@@ -64,8 +64,8 @@ const readyPath = "/_meridian/ready"
 //     assume that a connection carries one request at a time.
 //   - 1.27 times as much over the streams of package mux, which would then have to stay.
 type ConnPool struct {
-	// Near, if set, returns the node's server if it runs in this process, and otherwise nil.
-	Near func() *httpserver.Server
+	// LocalServer, if set, returns the node's server if it runs in this process, and otherwise nil.
+	LocalServer func() *httpserver.Server
 
 	dial        func(ctx context.Context, multiplex bool) (net.Conn, error)
 	dialTimeout time.Duration
@@ -185,10 +185,10 @@ func earlier(a, b time.Time) time.Time {
 }
 
 func (p *ConnPool) localServer() *httpserver.Server {
-	if p.Near == nil {
+	if p.LocalServer == nil {
 		return nil
 	}
-	return p.Near()
+	return p.LocalServer()
 }
 
 // roundTrip sends a request on c, reads the response, and then returns c to the pool or closes it.

@@ -90,7 +90,7 @@ func TestOnlySessionsGetTCPTimeouts(t *testing.T) {
 	for _, shared := range []bool{true, false} {
 		client, _ := tcpPair(t)
 		faults := fault.New("east/1", func(string) string { return "east/2" }, 1)
-		dial := faults.CallDialer(func(context.Context, string, string) (net.Conn, error) { return client, nil })
+		dial := faults.RPCDialer(func(context.Context, string, string) (net.Conn, error) { return client, nil })
 		pool := NewConnPool(func(ctx context.Context, _ bool) (net.Conn, error) {
 			conn, err := dial(ctx, "tcp", "node:1")
 			return tls.Client(conn, &tls.Config{ServerName: "node"}), err

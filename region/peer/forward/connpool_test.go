@@ -140,7 +140,7 @@ func TestNodeMovesToAnotherAddress(t *testing.T) {
 		serve(t, after, http.NotFoundHandler())
 		current := before
 		pool := NewConnPool(func(ctx context.Context, multiplex bool) (net.Conn, error) {
-			return open(ctx, current.dial, kindByte(kindCall, multiplex), current.self, current.Addr().String())
+			return open(ctx, current.dial, kindByte(kindRPC, multiplex), current.self, current.Addr().String())
 		})
 		defer pool.Close()
 
@@ -287,8 +287,8 @@ func (n *stalledNode) send(query string, limit time.Duration) error {
 	return err
 }
 
-// startPatient sends requests that must all succeed.
-func (n *stalledNode) startPatient(t *testing.T, count int) *sync.WaitGroup {
+// startWaiters sends requests that must all succeed.
+func (n *stalledNode) startWaiters(t *testing.T, count int) *sync.WaitGroup {
 	var requests sync.WaitGroup
 	for range count {
 		requests.Go(func() {
@@ -308,13 +308,13 @@ func TestAbandonedRequestFailsNoOther(t *testing.T) {
 			abandoned := make(chan error)
 			go func() { abandoned <- n.send("", 2*time.Second) }()
 			synctest.Wait()
-			patient := n.startPatient(t, others)
+			waiters := n.startWaiters(t, others)
 			if err := <-abandoned; !errors.Is(err, os.ErrDeadlineExceeded) {
 				t.Errorf("the abandoned request returned %v, want a timeout", err)
 			}
 
 			close(n.resume)
-			patient.Wait()
+			waiters.Wait()
 			if got := n.open.Load(); got != 0 {
 				t.Errorf("%d connections are open after the last request, want 0", got)
 			}
@@ -326,9 +326,9 @@ func TestAbandonedRequestFailsNoOther(t *testing.T) {
 func TestSilentSessionIsReplaced(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newStalledNode(t)
-		patient := n.startPatient(t, 3) // these leave idle streams
+		waiters := n.startWaiters(t, 3) // these leave idle streams
 		close(n.resume)
-		patient.Wait()
+		waiters.Wait()
 		time.Sleep(time.Second)
 		_ = n.send("hang", 2*time.Second)
 

@@ -92,7 +92,7 @@ func TestCertificateAuthorization(t *testing.T) {
 	self := trust.Name{Role: trust.Node, Node: testHello.Node, ID: "n1"}
 	port := Listen(l, testHello, identity(self).Gate(func(trust.Name) error { return nil }), nil, slog.New(slog.DiscardHandler))
 	defer port.Close()
-	kinds := map[byte]net.Listener{kindRaft: port.Raft(), kindCall: port.Calls(), kindLease: port.Leases(), kindGateway: port.Gateway(), kindAdmin: port.Admin()}
+	kinds := map[byte]net.Listener{kindRaft: port.Raft(), kindRPC: port.RPCs(), kindLease: port.Leases(), kindGateway: port.Gateway(), kindAdmin: port.Admin()}
 	for _, kind := range kinds {
 		go func() {
 			for {
@@ -148,8 +148,8 @@ func (p peer) Position(context.Context) (Position, error) {
 	}
 	return Position{Term: 3, Seq: 42}, nil
 }
-func (p peer) WallClock() int64       { return 1234 }
-func (p peer) Standing() MemberStatus { return MemberStatus{ID: "n1", Last: 99, Joining: true} }
+func (p peer) WallClock() int64           { return 1234 }
+func (p peer) MemberStatus() MemberStatus { return MemberStatus{ID: "n1", Last: 99, Joining: true} }
 
 func (p peer) RecordUses(_ context.Context, uses []keyengine.Use) error {
 	if !p.leads {
@@ -164,7 +164,7 @@ func (p peer) RecordUses(_ context.Context, uses []keyengine.Use) error {
 func serve(t *testing.T, p *Port, h http.Handler) {
 	t.Helper()
 	s := &http.Server{Handler: h}
-	go s.Serve(p.Calls())
+	go s.Serve(p.RPCs())
 	t.Cleanup(func() { s.Close() })
 }
 
@@ -215,7 +215,7 @@ func TestRequestsAreMultiplexed(t *testing.T) {
 	var dialed atomic.Int32
 	w := NewConnPool(func(ctx context.Context, multiplex bool) (net.Conn, error) {
 		dialed.Add(1)
-		return open(ctx, node.dial, kindByte(kindCall, multiplex), node.self, node.Addr().String())
+		return open(ctx, node.dial, kindByte(kindRPC, multiplex), node.self, node.Addr().String())
 	})
 	var calls sync.WaitGroup
 	for _, path := range slices.Repeat([]string{"/", inject.DryRunPath}, 4) {
@@ -320,7 +320,7 @@ func TestInvalidHandshakeIsRejected(t *testing.T) {
 		}{
 			"another cluster": {sendHello(kindRaft, Hello{Version: Version, Cluster: "c2", Region: testHello.Region}), 0},
 			"another Region":  {sendHello(kindRaft, Hello{Version: Version, Cluster: testHello.Cluster, Region: "eu-west-1"}), 0},
-			"a newer version": {sendHello(kindCall, Hello{Version: Version + 1, Cluster: testHello.Cluster, Region: testHello.Region}), 0},
+			"a newer version": {sendHello(kindRPC, Hello{Version: Version + 1, Cluster: testHello.Cluster, Region: testHello.Region}), 0},
 			"an unknown kind": {sendHello('X', Hello{Version: Version, Cluster: testHello.Cluster, Region: testHello.Region}), 0},
 			"not a hello":     {text("GET / HTTP/1.1\r\n\r\n"), 0},
 			"a huge hello":    {text(string([]byte{kindRaft, 0xff, 0xff})), 0},
@@ -376,7 +376,7 @@ func BenchmarkForward(b *testing.B) {
 			s := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 				_, _ = io.Copy(w, r.Body)
 			})}
-			go s.Serve(p.Calls())
+			go s.Serve(p.RPCs())
 			defer s.Close()
 			client := NewClient(p)
 			defer client.Close()

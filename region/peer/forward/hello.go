@@ -17,7 +17,7 @@ const maxHello = 512
 // Connection kinds, sent as the first byte of the handshake.
 const (
 	kindRaft    = 'R'
-	kindCall    = 'F'
+	kindRPC     = 'F'
 	kindLease   = 'L'
 	kindGateway = 'D'
 	kindAdmin   = 'A'

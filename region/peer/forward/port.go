@@ -51,7 +51,7 @@ func Listen(listener net.Listener, self Hello, gate *trust.Gate, dial DialFunc, 
 		self: self, dial: dial, tls: gate.Config(), listener: listener, log: log,
 		listeners: map[byte]*kindListener{}, tracked: map[net.Conn]struct{}{},
 	}
-	for _, kind := range []byte{kindRaft, kindCall, kindLease, kindGateway, kindAdmin} {
+	for _, kind := range []byte{kindRaft, kindRPC, kindLease, kindGateway, kindAdmin} {
 		p.listeners[kind] = newKindListener(listener.Addr())
 	}
 	p.wg.Go(p.accept)
@@ -69,13 +69,13 @@ func (p *Port) DialRaft(ctx context.Context, addr string) (net.Conn, error) {
 	return open(ctx, p.dial, kindRaft, p.self, addr)
 }
 
-// Calls returns the listener for HTTP connections from other nodes of the Region.
-func (p *Port) Calls() net.Listener { return p.listeners[kindCall] }
+// RPCs returns the listener for HTTP connections from other nodes of the Region.
+func (p *Port) RPCs() net.Listener { return p.listeners[kindRPC] }
 
 // PoolTo returns a connection pool for HTTP requests to the internal port at addr.
 func (p *Port) PoolTo(addr string) *ConnPool {
 	pool := NewConnPool(func(ctx context.Context, multiplex bool) (net.Conn, error) {
-		return open(ctx, p.dial, kindByte(kindCall, multiplex), p.self, addr)
+		return open(ctx, p.dial, kindByte(kindRPC, multiplex), p.self, addr)
 	})
 	pool.dialTimeout = peerDialTimeout
 	return pool

@@ -18,8 +18,8 @@ type Peer interface {
 	WallClock() int64
 	// Clocks returns the node's readings for a vote on the time.
 	Clocks() Clocks
-	// Standing returns this node's Raft membership status.
-	Standing() MemberStatus
+	// MemberStatus returns this node's Raft membership status.
+	MemberStatus() MemberStatus
 	// RecordUses records key usage reported by another node. It fails if this node is not the
 	// leader.
 	RecordUses(ctx context.Context, uses []keyengine.Use) error
@@ -31,7 +31,7 @@ type Peer interface {
 	Reach(ctx context.Context) int
 }
 
-// Handler returns the handler for requests from the Region's other nodes, which arrive on [Port.Calls]. It
+// Handler returns the handler for requests from the Region's other nodes, which arrive on [Port.RPCs]. It
 // routes forwarded KMS requests to calls, and the internal RPCs to peer.
 func Handler(calls http.Handler, peer Peer) http.Handler {
 	mux := http.NewServeMux()
@@ -48,7 +48,7 @@ func Handler(calls http.Handler, peer Peer) http.Handler {
 		serveClocks(w, r, peer)
 	})
 	mux.HandleFunc("GET "+pathMemberStatus, func(w http.ResponseWriter, _ *http.Request) {
-		writeJSON(w, peer.Standing())
+		writeJSON(w, peer.MemberStatus())
 	})
 	mux.HandleFunc("GET "+pathReach, func(w http.ResponseWriter, r *http.Request) {
 		writeJSON(w, peer.Reach(r.Context()))

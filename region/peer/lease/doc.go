@@ -10,7 +10,7 @@
 //
 //	h := lessee.Open(term)
 //	if h.Receive(msg, now) { send(h.Message(false, now)) }
-//	known, ok := h.Known(clock) // if ok, wait to apply h.Needs(known, stripes), then read
+//	known, ok := h.Known(clock) // if ok, wait to apply h.RequiredSeq(known, stripes), then read
 //
 // On the leader:
 //

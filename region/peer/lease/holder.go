@@ -6,7 +6,7 @@ import (
 )
 
 // Lessee is a process's lease state across leader terms. A Lessee and its Holders must be used by
-// one goroutine, except for Holder.Known and Holder.Needs.
+// one goroutine, except for Holder.Known and Holder.RequiredSeq.
 type Lessee struct {
 	term             uint64
 	lastContact      time.Duration // time of the last leader message, or of process start
@@ -35,7 +35,7 @@ type Holder struct {
 	echo    time.Duration
 	until   atomic.Int64 // lease expiry as a time.Duration on the node's clock, or ended
 	known   atomic.Uint64
-	floor   atomic.Uint64 // every read must wait for at least this log record
+	minSeq  atomic.Uint64 // every read must wait for at least this log record
 	changed [Stripes]atomic.Uint64
 }
 
@@ -48,7 +48,7 @@ func (h *Holder) Receive(w LeaderMessage, now time.Duration) (isNew bool) {
 	isNew = w.Seq > known
 	if isNew {
 		if w.Change.All || w.Seq > known+1 { // unknown changes block reads of every stripe
-			h.floor.Store(w.Seq)
+			h.minSeq.Store(w.Seq)
 		}
 		for _, s := range w.Change.Stripes {
 			h.changed[s%Stripes].Store(w.Seq)
@@ -93,11 +93,11 @@ func (h *Holder) Known(clock func() time.Duration) (seq uint64, ok bool) {
 	return h.known.Load(), true
 }
 
-// Needs returns the log sequence number that this node must apply before it can read keys in the
+// RequiredSeq returns the log sequence number that this node must apply before it can read keys in the
 // given stripes (hash buckets of keys) under its read lease. The result is capped at known, the
 // sequence number that [Holder.Known] returned.
-func (h *Holder) Needs(known uint64, stripes []uint16) (seq uint64) {
-	seq = h.floor.Load()
+func (h *Holder) RequiredSeq(known uint64, stripes []uint16) (seq uint64) {
+	seq = h.minSeq.Load()
 	for _, s := range stripes {
 		seq = max(seq, h.changed[s%Stripes].Load())
 	}

@@ -72,16 +72,16 @@ func TestStaleGoneKeepsNewLease(t *testing.T) {
 	l := newLeader()
 	before := l.Newest("c")
 	l.renew("c", l.open("c"))
-	l.Gone(before)
+	l.Revoke(before)
 	if l.Remaining(l.Newest("c"), l.now) == 0 {
-		t.Error("a stale Gone revoked c's new lease")
+		t.Error("a stale Revoke ended c's new lease")
 	}
 }
 
 // A node is removed only after its lease expires, and gets no new lease meanwhile.
 func TestLeaveWaitsForExpiry(t *testing.T) {
 	l := newLeader()
-	left := l.Leave("c", l.now)
+	left := l.Drain("c", l.now)
 	if left == 0 {
 		t.Error("c is removed while it has a lease")
 	}
@@ -89,7 +89,7 @@ func TestLeaveWaitsForExpiry(t *testing.T) {
 		t.Error("c got a new lease while leaving")
 	}
 	l.now += left
-	if l.Leave("c", l.now) > 0 {
+	if l.Drain("c", l.now) > 0 {
 		t.Error("c has to wait longer than its lease lasts")
 	}
 }
@@ -117,7 +117,7 @@ func TestLastMissingMemberIsSkipped(t *testing.T) {
 	if id := l.Missing(); id != "c" || l.PriorLeaseWait(l.now) == 0 {
 		t.Errorf("Missing returned %q, want c; no wait: %t", id, l.PriorLeaseWait(l.now) == 0)
 	}
-	l.Ended("c", l.now)
+	l.MarkExited("c", l.now)
 	if l.PriorLeaseWait(l.now) > 0 || l.Missing() != "" {
 		t.Error("the leader still waits for a dead process")
 	}

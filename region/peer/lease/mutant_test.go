@@ -33,7 +33,7 @@ var mutants = []struct {
 		{"lessor.go", "confirmed[(len(confirmed)-1)/2]", "confirmed[len(confirmed)-1]"},
 	}},
 	{"Hasty", search, [][3]string{ // a new leader does not wait for earlier leases
-		{"lessor.go", "case l.settled:", "case l != nil:"},
+		{"lessor.go", "case l.priorEnded:", "case l != nil:"},
 	}},
 	{"HeardByOne", search, [][3]string{ // a new leader relies on one voter instead of a majority
 		{"lessor.go", "contacts[len(contacts)/2]", "contacts[0]"},

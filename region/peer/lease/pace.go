@@ -20,9 +20,9 @@ const (
 
 // pace tracks how promptly a node acknowledges the leader's messages.
 type pace struct {
-	known uint64        // latest announced log record that it has acknowledged
-	rtt   time.Duration // latest round-trip time
-	timed time.Duration // when rtt was measured
+	known      uint64        // latest announced log record that it has acknowledged
+	rtt        time.Duration // latest round-trip time
+	measuredAt time.Duration
 
 	score   int  // from 0 to slowScore
 	lagging bool // score has reached slowScore since it was last 0
@@ -66,8 +66,8 @@ func (p *pace) updateScore(late bool) {
 // updateStalls adds the time that a write waited for a late acknowledgment to the bucket. Consecutive late ones add at
 // most one lease, so a node that is always slow does not fill it, and regains its lease as soon as its score allows.
 func (p *pace) updateStalls(late bool, now time.Duration) {
-	elapsed := now - p.timed
-	p.timed = now
+	elapsed := now - p.measuredAt
+	p.measuredAt = now
 	p.stalled = max(p.stalled-elapsed/stallShare, 0)
 	if late {
 		wait := min(p.rtt, elapsed, Length-p.burst) // messages that were queued together count once

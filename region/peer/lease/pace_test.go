@@ -5,13 +5,16 @@ import (
 	"time"
 )
 
-// write announces n records. Nodes a, b and c acknowledge each after their round-trip times, which must not
-// descend. A negative one means that the node is silent.
-func (l *leader) write(n int, rtts ...time.Duration) {
+type roundTrips struct{ a, b, c time.Duration }
+
+const silent = -1
+
+// write announces n records. Nodes a, b and c acknowledge each after their round-trip times, which must not descend.
+func (l *leader) write(n int, rtts roundTrips) {
 	for range n {
 		l.now += time.Millisecond
 		msg := l.Announce(l.seq+1, Change{All: true}, l.now)
-		for i, rtt := range rtts {
+		for i, rtt := range []time.Duration{rtts.a, rtts.b, rtts.c} {
 			if rtt >= 0 {
 				l.now = msg.Stamp + rtt
 				l.Receive(l.streams["abc"[i:i+1]], NodeMessage{Echo: msg.Stamp, Known: msg.Seq}, l.now)
@@ -36,10 +39,10 @@ func TestSlowNodeGetsNoLease(t *testing.T) {
 		"briefly slow":          {slowScore - 1, 0, 100 * ms, true},
 		"within the margin":     {10, 0, lateMargin, true},
 		"beside a slow node":    {10, 100 * ms, 240 * ms, true},
-		"needed for a majority": {20, -1, 100 * ms, true},
+		"needed for a majority": {20, silent, 100 * ms, true},
 	} {
 		l := newLeader()
-		l.write(tc.writes, 0, tc.b, tc.c)
+		l.write(tc.writes, roundTrips{b: tc.b, c: tc.c})
 		if got := l.grants("c"); got != tc.want {
 			t.Errorf("%s: c gets a lease: %t, want %t", name, got, tc.want)
 		}
@@ -48,12 +51,12 @@ func TestSlowNodeGetsNoLease(t *testing.T) {
 
 func TestSlowNodeRecovers(t *testing.T) {
 	l := newLeader()
-	l.write(100, 0, 0, 100*time.Millisecond) // enough to fill the bucket, if each counted as a stall
+	l.write(100, roundTrips{c: 100 * time.Millisecond}) // enough to fill the bucket, if each counted as a stall
 	for i := range slowScore {
 		if l.grants("c") {
 			t.Fatalf("c got a lease after %d prompt acknowledgments, want %d", i, slowScore)
 		}
-		l.write(1, 0, 0, 0)
+		l.write(1, roundTrips{})
 	}
 	if !l.grants("c") {
 		t.Error("c got no lease after it recovered")
@@ -64,11 +67,11 @@ func TestSlowNodeRecovers(t *testing.T) {
 func TestWriteWaitsForLastLeaseOfSlowNode(t *testing.T) {
 	l := newLeader()
 	expiry := l.now + l.Remaining(l.streams["c"], l.now)
-	l.write(slowScore, 0, 0, 100*time.Millisecond)
+	l.write(slowScore, roundTrips{c: 100 * time.Millisecond})
 	if l.grants("c") {
 		t.Fatal("the slow node got a lease")
 	}
-	l.write(1, 0, 0, -1)
+	l.write(1, roundTrips{c: silent})
 	if got, want := l.AnnounceWait(l.now), expiry-l.now; got != want {
 		t.Errorf("the write waits for %v, want %v", got, want)
 	}
@@ -78,7 +81,7 @@ func TestWriteWaitsForLastLeaseOfSlowNode(t *testing.T) {
 func TestLateAcknowledgmentWithRenewalCounts(t *testing.T) {
 	l := newLeader()
 	for range slowScore {
-		l.write(1, 0, 0, -1)
+		l.write(1, roundTrips{c: silent})
 		l.now += 100 * time.Millisecond
 		l.Receive(l.streams["c"], NodeMessage{Sent: l.now, Echo: l.stamp, Known: l.seq}, l.now)
 	}
@@ -87,25 +90,25 @@ func TestLateAcknowledgmentWithRenewalCounts(t *testing.T) {
 	}
 }
 
-// writeBesideStalls writes for the given time, while c alternates between stalling and running. It returns how long
+// writeDuringStalls writes for the given time, while c alternates between stalling and running. It returns how long
 // it took until c was refused a lease: 0 if it never was, and -1 if it got one again.
-func (l *leader) writeBesideStalls(total, stall, run time.Duration) (refusedAfter time.Duration) {
+func (l *leader) writeDuringStalls(total, stall, run time.Duration) (deniedAfter time.Duration) {
 	start := l.now
 	for l.now-start < total {
-		l.write(1, 0, 0, -1)
+		l.write(1, roundTrips{c: silent})
 		queued := NodeMessage{Echo: l.stamp, Known: l.seq}
-		l.write(int(stall/time.Millisecond), 0, 0, -1)
+		l.write(int(stall/time.Millisecond), roundTrips{c: silent})
 		l.Receive(l.streams["c"], queued, l.now)
-		l.write(int(run/time.Millisecond), 0, 0, 0)
+		l.write(int(run/time.Millisecond), roundTrips{})
 		granted := l.grants("c")
-		if granted && refusedAfter > 0 {
+		if granted && deniedAfter > 0 {
 			return -1
 		}
-		if !granted && refusedAfter == 0 {
-			refusedAfter = l.now - start
+		if !granted && deniedAfter == 0 {
+			deniedAfter = l.now - start
 		}
 	}
-	return refusedAfter
+	return deniedAfter
 }
 
 func TestStallingNodeGetsNoLease(t *testing.T) {
@@ -122,7 +125,7 @@ func TestStallingNodeGetsNoLease(t *testing.T) {
 		"rare, but very long":  {5 * time.Second, 5 * time.Second, true},
 		"too short to be late": {lateMargin, 10 * ms, true},
 	} {
-		got := newLeader().writeBesideStalls(time.Minute, tc.stall, tc.run)
+		got := newLeader().writeDuringStalls(time.Minute, tc.stall, tc.run)
 		switch {
 		case got < 0:
 			t.Errorf("%s: c regained its lease while it kept stalling", name)
@@ -136,12 +139,12 @@ func TestStallingNodeGetsNoLease(t *testing.T) {
 
 func TestStallingNodeRecovers(t *testing.T) {
 	l := newLeader()
-	l.writeBesideStalls(time.Minute, 400*time.Millisecond, 10*time.Millisecond)
-	l.write(3900, 0, 0, 0) // each takes a millisecond
+	l.writeDuringStalls(time.Minute, 400*time.Millisecond, 10*time.Millisecond)
+	l.write(3900, roundTrips{}) // each takes a millisecond
 	if l.grants("c") {
 		t.Error("c got a lease 3.9s after its last stall")
 	}
-	l.write(100, 0, 0, 0)
+	l.write(100, roundTrips{})
 	if !l.grants("c") {
 		t.Error("c got no lease 4s after its last stall")
 	}
@@ -151,9 +154,9 @@ func TestStallingNodeRecovers(t *testing.T) {
 func TestConsecutiveStallsAddUp(t *testing.T) {
 	l := newLeader()
 	for range 30 {
-		l.write(1, 0, 0, 60*time.Millisecond)
-		l.write(1, 0, 0, 100*time.Millisecond)
-		l.write(100, 0, 0, 0)
+		l.write(1, roundTrips{c: 60 * time.Millisecond})
+		l.write(1, roundTrips{c: 100 * time.Millisecond})
+		l.write(100, roundTrips{})
 	}
 	if l.grants("c") {
 		t.Error("c got a lease although writes waited for it for 60% of the time")
@@ -166,13 +169,13 @@ func TestQueuedAcknowledgmentsCountOnce(t *testing.T) {
 	for range 30 {
 		var queued []NodeMessage
 		for range 200 {
-			l.write(1, 0, 0, -1)
+			l.write(1, roundTrips{c: silent})
 			queued = append(queued, NodeMessage{Echo: l.stamp, Known: l.seq})
 		}
 		for _, ack := range queued {
 			l.Receive(l.streams["c"], ack, l.now)
 		}
-		l.write(800, 0, 0, 0)
+		l.write(800, roundTrips{})
 	}
 	if !l.grants("c") {
 		t.Error("c got no lease although it stalled for only 20% of the time")

@@ -34,7 +34,7 @@ func (w *simulation) probeMissing(p *process, r *leaderState) {
 	w.after(p, 0, func() {
 		for _, other := range w.nodes {
 			if other != nil && other.down && name(other.id) == missing {
-				w.after(p, 0, func() { r.lease.Ended(missing, w.clock(p)) })
+				w.after(p, 0, func() { r.lease.MarkExited(missing, w.clock(p)) })
 			}
 		}
 	})
@@ -94,8 +94,8 @@ func (w *simulation) sendToNode(l *leaseConn, msg LeaderMessage) {
 			return // the node has opened a newer connection
 		}
 		opens := p.holder.echo == 0
-		refused := msg.Sent != 0 && msg.Left == 0
-		if isNew := p.holder.Receive(msg, w.clock(p)); isNew || opens || refused {
+		rejected := msg.Sent != 0 && msg.Left == 0
+		if isNew := p.holder.Receive(msg, w.clock(p)); isNew || opens || rejected {
 			w.sendToLeader(l, p.holder.Message(opens, w.clock(p)))
 		}
 	})
@@ -113,7 +113,7 @@ func (w *simulation) read(p *process, key, minSeq int, done func()) {
 	serve = func() {
 		need := known
 		if key < keys {
-			need = h.Needs(known, []uint16{uint16(key)})
+			need = h.RequiredSeq(known, []uint16{uint16(key)})
 		}
 		switch {
 		case p.applied < int(need) && p.holder != h: // the announced record may have been lost with its term
@@ -165,7 +165,7 @@ func (w *simulation) changeMembership(p *process, id int) {
 		default:
 			next = slices.Delete(next, i, i+1)
 			w.removed[id] = true // IDs are never reused
-			leave := func(now time.Duration) time.Duration { return r.lease.Leave(name(id), now) }
+			leave := func(now time.Duration) time.Duration { return r.lease.Drain(name(id), now) }
 			w.wait(p, r, leave, func() { w.propose(p, r, record{key: keys, members: next}) })
 			return
 		}

@@ -132,7 +132,7 @@ func (w *simulation) kill(p *process, d time.Duration) {
 			s := r.lease.Newest(name(p.id))
 			w.after(leader, 0, func() {
 				if w.nodes[p.id].down {
-					w.after(leader, 0, func() { r.lease.Gone(s) })
+					w.after(leader, 0, func() { r.lease.Revoke(s) })
 				}
 			})
 		})

@@ -225,11 +225,11 @@ func (w *simulation) transmit(l *leaseConn, back bool, f func()) {
 	if l.broken {
 		return
 	}
-	from, to, way := l.node, l.leader, &l.toLeader
+	from, to, direction := l.node, l.leader, &l.toLeader
 	if back {
-		from, to, way = l.leader, l.node, &l.toNode
+		from, to, direction = l.leader, l.node, &l.toNode
 	}
-	*way = append(*way, f)
+	*direction = append(*direction, f)
 	d := 50*time.Microsecond + w.upTo(300*time.Microsecond)
 	if from != to {
 		d += to.latency
@@ -243,8 +243,8 @@ func (w *simulation) transmit(l *leaseConn, back bool, f func()) {
 			w.push(5*time.Millisecond, to, arrive)
 			return
 		}
-		first := (*way)[0]
-		*way = (*way)[1:]
+		first := (*direction)[0]
+		*direction = (*direction)[1:]
 		first()
 	}
 	w.push(d, to, arrive)

@@ -23,19 +23,19 @@ func Bundle(root []byte) []byte {
 	return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: root})
 }
 
-// Callers wraps l to accept both plain HTTP and TLS from clients. It serves the given certificate
+// ClientListener wraps l to accept both plain HTTP and TLS from clients. It serves the given certificate
 // if that matches the requested name, and otherwise one issued by the cluster CA. given may be nil.
-func (i *Identity) Callers(l net.Listener, given *ExternalCert) net.Listener {
+func (i *Identity) ClientListener(l net.Listener, given *ExternalCert) net.Listener {
 	if given != nil {
 		given.newest() // the files may be gone by the first handshake, as a detached server's descriptors are
 	}
-	return &callers{l, &tls.Config{
+	return &clientListener{l, &tls.Config{
 		MinVersion: tls.VersionTLS12, // for older clients
 		GetCertificate: func(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
 			if c := given.find(hello); c != nil {
 				return c, nil
 			}
-			return i.forCallers(hello)
+			return i.serverCert(hello)
 		},
 	}}
 }
@@ -96,9 +96,9 @@ func (g *ExternalCert) newest() *tls.Certificate {
 	return g.current
 }
 
-// forCallers issues a server certificate for the client's SNI name or target IP address. It rejects
+// serverCert issues a server certificate for the client's SNI name or target IP address. It rejects
 // names that could belong to another machine.
-func (i *Identity) forCallers(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
+func (i *Identity) serverCert(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
 	now := time.Now()
 	template := &x509.Certificate{
 		NotAfter:    now.Add(lifetime),
@@ -119,33 +119,33 @@ func (i *Identity) forCallers(hello *tls.ClientHelloInfo) (*tls.Certificate, err
 	return i.issue(template, now)
 }
 
-type callers struct {
+type clientListener struct {
 	net.Listener
 	config *tls.Config
 }
 
 // Accept implements net.Listener.
-func (l *callers) Accept() (net.Conn, error) {
+func (l *clientListener) Accept() (net.Conn, error) {
 	conn, err := l.Listener.Accept()
 	if err != nil {
 		return nil, err
 	}
-	return &callerConn{Conn: conn, config: l.config}, nil
+	return &clientConn{Conn: conn, config: l.config}, nil
 }
 
-// callerConn detects TLS from the first byte that it reads. The server must not write before
+// clientConn detects TLS from the first byte that it reads. The server must not write before
 // reading.
-type callerConn struct {
+type clientConn struct {
 	net.Conn
 	config *tls.Config // nil once the protocol has been detected
 	secure atomic.Pointer[tls.Conn]
 }
 
 // NetConn returns the underlying connection, like [tls.Conn.NetConn].
-func (c *callerConn) NetConn() net.Conn { return c.Conn }
+func (c *clientConn) NetConn() net.Conn { return c.Conn }
 
 // Read implements net.Conn.
-func (c *callerConn) Read(p []byte) (int, error) {
+func (c *clientConn) Read(p []byte) (int, error) {
 	if s := c.secure.Load(); s != nil {
 		return s.Read(p)
 	}
@@ -164,7 +164,7 @@ func (c *callerConn) Read(p []byte) (int, error) {
 }
 
 // Write implements net.Conn.
-func (c *callerConn) Write(p []byte) (int, error) {
+func (c *clientConn) Write(p []byte) (int, error) {
 	if s := c.secure.Load(); s != nil {
 		return s.Write(p)
 	}
@@ -172,7 +172,7 @@ func (c *callerConn) Write(p []byte) (int, error) {
 }
 
 // Close implements net.Conn.
-func (c *callerConn) Close() error {
+func (c *clientConn) Close() error {
 	if s := c.secure.Load(); s != nil {
 		return s.Close()
 	}
@@ -180,7 +180,7 @@ func (c *callerConn) Close() error {
 }
 
 // CloseWrite half-closes the connection so that the client can read the final response.
-func (c *callerConn) CloseWrite() error {
+func (c *clientConn) CloseWrite() error {
 	if s := c.secure.Load(); s != nil {
 		return s.CloseWrite()
 	}

@@ -49,7 +49,7 @@ func TestExternalCertificate(t *testing.T) {
 	}
 	defer l.Close()
 	renew()
-	callers := ours.identity(t, Name{Role: Gateway}).Callers(l, given)
+	callers := ours.identity(t, Name{Role: Gateway}).ClientListener(l, given)
 	go func() {
 		for {
 			conn, err := callers.Accept()

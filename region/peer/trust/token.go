@@ -22,7 +22,7 @@ import (
 
 // Grant issues credentials for a node on a machine without the CA key. The PEM result holds the
 // node's certificate and key, followed by a client certificate and key for external servers (see
-// [Identity.Outside]).
+// [Identity.ExternalClientCert]).
 //
 // The certificates are valid as long as the CA. A shorter lifetime would not help: every connection
 // is checked against cluster.json, and a thief could renew the certificate just as the node would.
@@ -32,7 +32,7 @@ func (i *Identity) Grant(n Name, outside string) (text []byte, err error) {
 	if err != nil {
 		return nil, err
 	}
-	other, err := i.outsideUntil(outside, now, i.root.NotAfter)
+	other, err := i.externalUntil(outside, now, i.root.NotAfter)
 	if err != nil {
 		return nil, err
 	}
@@ -78,7 +78,7 @@ func openGranted(text, root []byte, self Name) (*Identity, error) {
 		if err != nil {
 			return nil, fmt.Errorf("invalid client certificate for external servers: %w", err)
 		}
-		i.outside = &outside
+		i.external = &outside
 	}
 	return i, nil
 }

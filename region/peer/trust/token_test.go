@@ -90,7 +90,7 @@ func TestGrantIsBoundToOneNode(t *testing.T) {
 	if _, _, err := connectTLS(t, near, far, local, remote, second.ID, admitAll); err != nil {
 		t.Errorf("it is not found: %v", err)
 	}
-	if served, err := remote.Outside("whoever"); err != nil || served == nil || nameOf(served.Leaf) != (Name{Node: "kms.example.com"}) {
+	if served, err := remote.ExternalClientCert("whoever"); err != nil || served == nil || nameOf(served.Leaf) != (Name{Node: "kms.example.com"}) {
 		t.Errorf("outside of the cluster it shows %+v, %v", served, err)
 	}
 	for _, other := range []Name{first, {Role: Gateway}, {Role: Operator}} {

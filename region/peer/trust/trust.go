@@ -104,10 +104,10 @@ type Identity struct {
 	roots     *x509.CertPool
 	authority crypto.Signer
 
-	mu      sync.Mutex
-	current *tls.Certificate
-	renewed time.Time        // when current was issued
-	outside *tls.Certificate // a joined node's client certificate for external servers, or nil
+	mu       sync.Mutex
+	current  *tls.Certificate
+	renewed  time.Time        // when current was issued
+	external *tls.Certificate // a joined node's client certificate for external servers, or nil
 }
 
 // ErrNoAuthority means that the data directory comes from the first release, and has not been started since.
@@ -205,18 +205,18 @@ func (i *Identity) certify(n Name, now, until time.Time) (*tls.Certificate, erro
 	return issued, nil
 }
 
-// Outside issues a one-year client certificate for external servers, such as XKS proxies. It has no
+// ExternalClientCert issues a one-year client certificate for external servers, such as XKS proxies. It has no
 // role, so cluster processes reject it. A joined node returns the certificate from its Grant, or nil
 // if an earlier release granted none.
-func (i *Identity) Outside(name string) (*tls.Certificate, error) {
+func (i *Identity) ExternalClientCert(name string) (*tls.Certificate, error) {
 	if i.authority == nil {
-		return i.outside, nil
+		return i.external, nil
 	}
 	now := time.Now()
-	return i.outsideUntil(name, now, now.AddDate(1, 0, 0))
+	return i.externalUntil(name, now, now.AddDate(1, 0, 0))
 }
 
-func (i *Identity) outsideUntil(name string, now, until time.Time) (*tls.Certificate, error) {
+func (i *Identity) externalUntil(name string, now, until time.Time) (*tls.Certificate, error) {
 	return i.issue(&x509.Certificate{
 		Subject:     pkix.Name{CommonName: name},
 		NotAfter:    until,

@@ -61,21 +61,21 @@ func (a *Archive) Put(ctx context.Context, s statedb.Segment) error {
 		_, err := s.WriteTo(out)
 		w.CloseWithError(errors.Join(err, out.Close())) // a nil error gives the reader io.EOF
 	})
-	err := a.place.Put(ctx, nameOf(s.Behind, s.Last), r)
+	err := a.place.Put(ctx, nameOf(s.Previous, s.Last), r)
 	r.Close()
 	writer.Wait() // it reads the segment's view, which the caller may close once Put returns
 	if errors.Is(err, fs.ErrExist) {
 		err = a.verify(ctx, s)
 	}
 	if err != nil {
-		return fmt.Errorf("archive records %d to %d in %s: %w", s.Behind.Seq+1, s.Last.Seq, a, err)
+		return fmt.Errorf("archive records %d to %d in %s: %w", s.Previous.Seq+1, s.Last.Seq, a, err)
 	}
 	return nil
 }
 
 // verify returns an error unless the file with the name of s holds its records.
 func (a *Archive) verify(ctx context.Context, s statedb.Segment) error {
-	name, chain := nameOf(s.Behind, s.Last), s.Behind.Chain
+	name, chain := nameOf(s.Previous, s.Last), s.Previous.Chain
 	for e, err := range a.read(ctx, name) {
 		if err != nil {
 			return fmt.Errorf("%s exists, but cannot be read: %w; if it is damaged, move it aside", name, err)

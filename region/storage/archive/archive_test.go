@@ -142,7 +142,7 @@ func TestPutVerifiesExistingFile(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := a.place.Put(t.Context(), nameOf(segment.Behind, segment.Last), bytes.NewReader(existing)); err != nil {
+		if err := a.place.Put(t.Context(), nameOf(segment.Previous, segment.Last), bytes.NewReader(existing)); err != nil {
 			t.Fatal(err)
 		}
 		if err := a.Put(t.Context(), segment); err == nil || !strings.Contains(err.Error(), want) {

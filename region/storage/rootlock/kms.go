@@ -92,7 +92,7 @@ func (r *kmsProvider) client(ctx context.Context) (*kms.Client, error) {
 	return kms.NewFromConfig(c, func(o *kms.Options) { o.BaseEndpoint = aws.String(endpoint) }), nil
 }
 
-func (r *kmsProvider) make(ctx context.Context, _ Secrets) ([]byte, error) {
+func (r *kmsProvider) generate(ctx context.Context, _ Secrets) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, kmsTimeout)
 	defer cancel()
 	client, err := r.client(ctx)

@@ -12,7 +12,7 @@ type token struct{}
 
 var errNoTokens = errors.New("this binary has no PKCS#11 support: rebuild with CGO_ENABLED=1 and -tags pkcs11")
 
-func (*token) location() string                              { return "" }
-func (*token) parse(string) error                            { return errNoTokens }
-func (*token) make(context.Context, Secrets) ([]byte, error) { return nil, errNoTokens }
-func (*token) open(context.Context, Secrets) ([]byte, error) { return nil, errNoTokens }
+func (*token) location() string                                  { return "" }
+func (*token) parse(string) error                                { return errNoTokens }
+func (*token) generate(context.Context, Secrets) ([]byte, error) { return nil, errNoTokens }
+func (*token) open(context.Context, Secrets) ([]byte, error)     { return nil, errNoTokens }

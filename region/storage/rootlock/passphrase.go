@@ -37,7 +37,7 @@ func (p *passphrase) parse(text string) error {
 	return nil
 }
 
-func (p *passphrase) make(_ context.Context, s Secrets) ([]byte, error) {
+func (p *passphrase) generate(_ context.Context, s Secrets) ([]byte, error) {
 	if n := len(s.Passphrase); n > 0 && n < minPassphraseLen {
 		return nil, fmt.Errorf("the passphrase has %d characters, but at least %d are required", n, minPassphraseLen)
 	}
@@ -63,7 +63,7 @@ func (p *passphrase) derive(s Secrets) (key, check []byte, err error) {
 	case s.Passphrase == "":
 		return nil, nil, fmt.Errorf("%w: set the passphrase in %s", ErrSecret, PassphraseVariable)
 	case len(p.Salt) < 8 || p.Passes == 0 || p.Passes > 100 || p.KiB == 0 || p.KiB > maxKiB:
-		return nil, nil, errNote
+		return nil, nil, errMetadata
 	}
 	out := argon2.IDKey([]byte(s.Passphrase), p.Salt, p.Passes, p.KiB, 1, keyBytes+16)
 	return out[:keyBytes:keyBytes], out[keyBytes:], nil

@@ -117,7 +117,7 @@ const (
 	tagBytes = 16
 )
 
-func (t *token) make(_ context.Context, s Secrets) ([]byte, error) {
+func (t *token) generate(_ context.Context, s Secrets) ([]byte, error) {
 	key := make([]byte, keyBytes)
 	_, _ = rand.Read(key) // crypto/rand.Read never fails
 	return key, t.use(s, true, func(module *pkcs11.Ctx, session pkcs11.SessionHandle, by pkcs11.ObjectHandle) error {

@@ -36,8 +36,8 @@ type provider interface {
 	parse(text string) error
 	// location returns those options, which tell two providers of one kind apart.
 	location() string
-	// make generates a new key for wrapping root keys.
-	make(ctx context.Context, s Secrets) ([]byte, error)
+	// generate returns a new key for wrapping root keys.
+	generate(ctx context.Context, s Secrets) ([]byte, error)
 	// open recovers the wrapping key that the make method generated.
 	open(ctx context.Context, s Secrets) ([]byte, error)
 }
@@ -45,8 +45,8 @@ type provider interface {
 // ErrSecret is returned when a required passphrase or PIN was not supplied.
 var ErrSecret = errors.New("a secret is needed")
 
-// errNote is returned when the provider metadata stored with a root key is malformed.
-var errNote = errors.New("the provider metadata in the root key file is damaged")
+// errMetadata is returned when the provider metadata stored with a root key is malformed.
+var errMetadata = errors.New("the provider metadata in the root key file is damaged")
 
 // Forms lists the accepted root key provider specifications, for help and error texts.
 const Forms = "passphrase, kms:KEY-ARN[,endpoint=URL] or pkcs11:module=FILE,token=LABEL"
@@ -86,7 +86,7 @@ func New(ctx context.Context, spec string, s Secrets) (*keyring.Lock, error) {
 	if err != nil {
 		return nil, err
 	}
-	key, err := k.make(ctx, s)
+	key, err := k.generate(ctx, s)
 	if err != nil {
 		return nil, fmt.Errorf("protect root keys with %s: %w", kind, err)
 	}
@@ -139,7 +139,7 @@ func Open(ctx context.Context, note string, s Secrets) (*keyring.Lock, error) {
 func openKey(ctx context.Context, note string, s Secrets) ([]byte, error) {
 	var found map[string]json.RawMessage
 	if err := json.Unmarshal([]byte(note), &found); err != nil || len(found) != 1 {
-		return nil, errNote
+		return nil, errMetadata
 	}
 	for kind, text := range found {
 		k, err := newProvider(kind)
@@ -147,7 +147,7 @@ func openKey(ctx context.Context, note string, s Secrets) ([]byte, error) {
 			return nil, err
 		}
 		if err := json.Unmarshal(text, k); err != nil {
-			return nil, errNote
+			return nil, errMetadata
 		}
 		key, err := k.open(ctx, s)
 		if err != nil {
@@ -155,7 +155,7 @@ func openKey(ctx context.Context, note string, s Secrets) ([]byte, error) {
 		}
 		return key, nil
 	}
-	return nil, errNote
+	return nil, errMetadata
 }
 
 // OpenSafe returns s with its Lock set to the key that decrypts the key ring's root key. If the

@@ -42,7 +42,7 @@ const (
 // with the root key.
 //
 // While it waits, it publishes a status with the number of the attempt and the reason why the previous
-// one failed. Give takes a higher number to mean that its secrets were rejected.
+// one failed. Send takes a higher number to mean that its secrets were rejected.
 func (d Unsealer) Await(ctx context.Context, note string, reason error) (*keyring.Lock, error) {
 	if err := d.createPipe(); err != nil {
 		return nil, fmt.Errorf("create the named pipe that receives the unseal passphrase: %w", err)

@@ -24,7 +24,7 @@ import (
 func TestDamage(t *testing.T) {
 	sizetest.Slow(t)
 	seeds := sizetest.Budget(t, 130)
-	entries := history(31, 400)
+	entries := history(randSeed(31), 400)
 	for _, c := range []struct {
 		name   string
 		closed bool
@@ -78,7 +78,7 @@ func TestDamage(t *testing.T) {
 // TestTruncatedManifest checks that Open detects the gap in the event log that results when a
 // truncated MANIFEST drops tables and Pebble replays its write-ahead log over the rest.
 func TestTruncatedManifest(t *testing.T) {
-	entries := history(32, 250)
+	entries := history(randSeed(32), 250)
 	disk := vfs.NewCrashableMem()
 	s := open(t, disk)
 	for _, part := range [][]eventlog.Entry{entries[:100], entries[100:200], entries[200:]} {

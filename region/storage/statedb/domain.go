@@ -30,8 +30,7 @@ type Domain interface {
 	Materials(r rows.Reader) iter.Seq[[32]byte]
 }
 
-// LifeReporter is implemented by a [Domain] whose records can increase the Region's life (recovery
-// epoch).
+// LifeReporter is implemented by a [Domain] whose records can increase the Region's life.
 type LifeReporter interface {
 	Life(state rows.Reader) uint64
 }
@@ -55,10 +54,10 @@ type Leveled interface {
 }
 
 // MarkerSupport is implemented by a [Domain] that lets Raft store a marker, a small reference to
-// the on-disk state, in place of a full local snapshot; see eventlog.Snapshot. Its Marks method
+// the on-disk state, in place of a full local snapshot; see eventlog.Snapshot. Its method
 // must return false while an older build, which cannot read markers, might still open the data.
 type MarkerSupport interface {
-	Marks(r rows.Reader) bool
+	SupportsMarkers(r rows.Reader) bool
 }
 
 func levelOf(d Domain, r rows.Reader) uint32 {

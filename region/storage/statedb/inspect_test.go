@@ -34,7 +34,7 @@ func failingOn(fs vfs.FS, part string, err error) vfs.FS {
 }
 
 func TestFailedPrecheckWritesNothing(t *testing.T) {
-	fs := agedStore(t, history(33, 100), true)
+	fs := agedStore(t, history(randSeed(33), 100), true)
 	before, rejection := imageOf(t, fs), errors.New("the log is lost")
 	c := config(fs)
 	c.Precheck = func(eventlog.StateMachine) error { return rejection }
@@ -44,7 +44,7 @@ func TestFailedPrecheckWritesNothing(t *testing.T) {
 }
 
 func TestLostCurrentKeepsDatabase(t *testing.T) {
-	fs := agedStore(t, history(34, 100), true)
+	fs := agedStore(t, history(randSeed(34), 100), true)
 	want, err := readAll(fs)
 	// An interrupted restore has left a newer directory.
 	if err := errors.Join(err, fs.Remove("state/CURRENT"), fs.MkdirAll("state/gen-000002", 0o700)); err != nil {
@@ -60,7 +60,7 @@ func TestLostCurrentKeepsDatabase(t *testing.T) {
 
 // The event log cannot show a gap whose records were archived right after it.
 func TestGapBeforeArchivedRecords(t *testing.T) {
-	entries, fs := history(35, 150), vfs.NewMem()
+	entries, fs := history(randSeed(35), 150), vfs.NewMem()
 	s := open(t, fs)
 	s.Apply(entries[:50])
 	if err := s.current.Load().db.Flush(); err != nil {
@@ -98,7 +98,7 @@ func TestGapBeforeArchivedRecords(t *testing.T) {
 }
 
 func TestInaccessibleIsNotDamaged(t *testing.T) {
-	intact := agedStore(t, history(36, 100), true)
+	intact := agedStore(t, history(randSeed(36), 100), true)
 	for _, file := range []string{".sst", ".log", "MANIFEST", "OPTIONS", "gen-"} {
 		for _, cause := range []error{syscall.EMFILE, syscall.EACCES, syscall.EIO} {
 			c := config(failingOn(intact, file, cause))
@@ -128,7 +128,7 @@ func TestFailedCheckpointIsNotFatal(t *testing.T) {
 	} {
 		c := config(fs)
 		c.Fatal = func(err error) { t.Errorf("%s: the store stopped: %v", name, err) }
-		s, entries := openWith(t, c), history(37, 20)
+		s, entries := openWith(t, c), history(randSeed(37), 20)
 		s.Apply(entries[:10])
 		if err := s.Checkpoint("state-copy"); !errors.Is(err, syscall.ENOSPC) {
 			t.Errorf("%s: got %v, want a full disk", name, err)

@@ -12,8 +12,8 @@ import (
 // built, grown and rebuilt, and across restarts and restores.
 func TestKeyFilterHasNoFalseNegatives(t *testing.T) {
 	fs, r := vfs.NewMem(), rand.New(rand.NewPCG(3, 4))
-	other := stream(t, filled(t, vfs.NewMem(), 8, 900))
-	entries := history(7, 600)
+	other := stream(t, filled(t, vfs.NewMem(), randSeed(8), 900))
+	entries := history(randSeed(7), 600)
 	s, err := openStore(config(fs))
 	if err != nil {
 		t.Fatal(err)

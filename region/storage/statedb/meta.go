@@ -22,7 +22,7 @@ const Format = 2
 type Meta struct {
 	ClusterID string   `cbor:"1,keyasint"`
 	Region    string   `cbor:"2,keyasint"`
-	Life      uint64   `cbor:"3,keyasint"` // the Region's recovery epoch, starting at 1
+	Life      uint64   `cbor:"3,keyasint"` // starts at 1
 	Index     uint64   `cbor:"4,keyasint"` // Raft index of the last applied entry
 	Term      uint64   `cbor:"5,keyasint"` // Raft term of the last applied entry
 	Seq       uint64   `cbor:"6,keyasint"` // sequence number of the last applied record

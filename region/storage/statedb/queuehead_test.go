@@ -46,7 +46,7 @@ func TestQueueHeadCache(t *testing.T) {
 	moved := 0
 	for seed := range uint64(20) {
 		r := rand.New(rand.NewPCG(seed, 5))
-		entries := history(seed+100, 200)
+		entries := history(randSeed(seed+100), 200)
 		plain, quick := config(vfs.NewMem()), config(vfs.NewMem())
 		plain.Domain, quick.Domain = dequeuing{}, queuedDomain{}
 		want, got := openWith(t, plain), openWith(t, quick)

@@ -18,5 +18,5 @@ func (r Reads) Seq() uint64 { return r.ReadableSeq() }
 // Time returns the Region time of the last applied record, in Unix milliseconds.
 func (r Reads) Time() int64 { return r.Meta().At }
 
-// Life returns the Region's life (recovery epoch) recorded in the store's metadata.
+// Life returns the Region's life recorded in the store's metadata.
 func (r Reads) Life() uint64 { return r.Meta().Life }

@@ -17,7 +17,7 @@ import (
 // is restored from a backup.
 type RewriteOptions struct {
 	ClusterID string // new cluster ID; empty keeps the snapshot's
-	Life      uint64 // new recovery epoch; 0 keeps the snapshot's
+	Life      uint64 // 0 keeps the snapshot's
 	// Seq and At select a point-in-time restore: the last sequence number and the last Region time
 	// (Unix milliseconds) to include. Zero means no limit. A time before the first record yields an
 	// empty state.
@@ -28,7 +28,7 @@ type RewriteOptions struct {
 	// it once records have been archived.
 	Past ArchiveReader
 	// Opens reports whether the key ring still holds the given wrapping key (a leaf of the key
-	// hierarchy). If Opens is nil, all leaves are assumed to exist.
+	// hierarchy). If it is nil, all leaves are assumed to exist.
 	Opens func(leaf uint64) bool
 	// Look, if set, is called with the rebuilt state before the new snapshot is written.
 	Look func(rows.Reader)
@@ -48,7 +48,7 @@ type Rewritten struct {
 }
 
 // Rewrite replays a snapshot's event log up to the restore point in o and writes a new snapshot
-// under o's cluster ID and life (recovery epoch). Each replayed record must reproduce its stored
+// under o's cluster ID and life. Each replayed record must reproduce its stored
 // digest. The scratch directory must not exist, and is removed afterwards.
 func Rewrite(in io.Reader, scratch string, o RewriteOptions, out io.Writer) (done Rewritten, err error) {
 	defer func() { // convert the panic of a failed read into an error

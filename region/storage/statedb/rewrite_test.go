@@ -52,9 +52,9 @@ func restoreAndVerify(t *testing.T, snap []byte, m Meta) (*pebbleStore, Report) 
 }
 
 // TestRewrite checks that rewriting preserves the rows, and that the hash chain changes exactly
-// when the cluster ID or the life (recovery epoch) does.
+// when the cluster ID or the life does.
 func TestRewrite(t *testing.T) {
-	s := filled(t, vfs.NewMem(), 11, 300)
+	s := filled(t, vfs.NewMem(), randSeed(11), 300)
 	snap, was := stream(t, s), s.Meta()
 	for _, o := range []RewriteOptions{{}, {Life: 7}, {ClusterID: "another"}} {
 		done, out, err := rewrite(t, snap, o)
@@ -97,7 +97,7 @@ func TestRewrite(t *testing.T) {
 
 // TestRewriteToSeq checks a point-in-time restore to a sequence number.
 func TestRewriteToSeq(t *testing.T) {
-	entries := history(12, 300)
+	entries := history(randSeed(12), 300)
 	s := open(t, vfs.NewMem())
 	s.Apply(entries[:150])
 	then := s.Meta()
@@ -147,7 +147,7 @@ func timedEntries(at ...int64) (entries []eventlog.Entry) {
 // TestInspectDetectsCorruption checks that Inspect rejects a snapshot that is corrupted or
 // truncated at any byte, and reports the frame offset.
 func TestInspectDetectsCorruption(t *testing.T) {
-	s := filled(t, vfs.NewMem(), 13, 40)
+	s := filled(t, vfs.NewMem(), randSeed(13), 40)
 	snap := stream(t, s)
 	if m, _, err := Inspect(bytes.NewReader(snap), nil); err != nil || m.Meta != s.Meta() {
 		t.Fatalf("a whole snapshot: %v", err)
@@ -170,7 +170,7 @@ func TestInspectDetectsCorruption(t *testing.T) {
 
 // TestRewriteEndsAfterAnyFailedWrite fails each check in turn, which includes every write of a table.
 func TestRewriteEndsAfterAnyFailedWrite(t *testing.T) {
-	snap := stream(t, filled(t, vfs.NewMem(), 11, 10))
+	snap := stream(t, filled(t, vfs.NewMem(), randSeed(11), 10))
 	for failAt := int64(1); ; failAt++ {
 		var calls atomic.Int64
 		_, _, err := rewrite(t, snap, RewriteOptions{Check: func() error {

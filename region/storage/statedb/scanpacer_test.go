@@ -10,7 +10,7 @@ import (
 // does.
 func TestScanPacer(t *testing.T) {
 	const rows = 1000
-	for each, rests := range map[time.Duration]time.Duration{0: 0, 100 * time.Microsecond: rows/rowsPerClockCheck - 1} {
+	for each, pauses := range map[time.Duration]time.Duration{0: 0, 100 * time.Microsecond: rows/rowsPerClockCheck - 1} {
 		synctest.Test(t, func(t *testing.T) {
 			started := time.Now()
 			m := scanPacer{pause: scanPause}
@@ -18,8 +18,8 @@ func TestScanPacer(t *testing.T) {
 				time.Sleep(each)
 				m.row()
 			}
-			if rested := time.Since(started) - rows*each; rested != rests*scanPause {
-				t.Errorf("%v per row: slept %v, want %v", each, rested, rests*scanPause)
+			if paused := time.Since(started) - rows*each; paused != pauses*scanPause {
+				t.Errorf("%v per row: slept %v, want %v", each, paused, pauses*scanPause)
 			}
 		})
 	}

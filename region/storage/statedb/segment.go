@@ -13,11 +13,11 @@ import (
 // Segment is the oldest part of the event log, ready to be archived. Its bounds depend only on the
 // records, so a new leader produces an identical segment.
 type Segment struct {
-	Behind eventlog.Link // the record preceding the segment
-	Last   eventlog.Link
-	At     int64 // Region time of the segment's last record
-	view   rowScanner
-	header Meta
+	Previous eventlog.Link // the record preceding the segment
+	Last     eventlog.Link
+	At       int64 // Region time of the segment's last record
+	view     rowScanner
+	header   Meta
 }
 
 // rowScanner is the part of a [View] that a Segment reads. It hides Pebble's types, like [Store].
@@ -52,7 +52,7 @@ func (v *pebbleView) HistoryBytes() int64 {
 // It returns false if no such prefix excludes the newest record, which is never archived.
 func (v *pebbleView) OldestSegment(size int) (s Segment, ok bool) {
 	start := v.meta.start()
-	s = Segment{Behind: eventlog.Link{Seq: start.Seq, Chain: start.Chain}, view: v}
+	s = Segment{Previous: eventlog.Link{Seq: start.Seq, Chain: start.Chain}, view: v}
 	for e := range v.Events(start.Seq + 1) {
 		size -= len(e.Record)
 		if size > 0 {
@@ -82,7 +82,7 @@ func (s Segment) WriteTo(w io.Writer) (int64, error) {
 	if err != nil {
 		return 0, fmt.Errorf("write records: %w", err)
 	}
-	for key, value := range s.view.between(eventKey(s.Behind.Seq+1), eventKey(s.Last.Seq+1)) {
+	for key, value := range s.view.between(eventKey(s.Previous.Seq+1), eventKey(s.Last.Seq+1)) {
 		if err := out.row(key, value); err != nil {
 			return out.wrote, fmt.Errorf("write records: %w", err)
 		}

@@ -68,7 +68,7 @@ func (a *memArchive) past(Archived, uint64) iter.Seq2[Stored, error] {
 // TestArchiveTruncation checks that truncating archived records preserves the state, and that
 // snapshots, restarts and Verify still work afterwards.
 func TestArchiveTruncation(t *testing.T) {
-	entries := history(21, 500)
+	entries := history(randSeed(21), 500)
 	disk := vfs.NewMem()
 	s, err := openStore(config(disk))
 	if err != nil {
@@ -148,8 +148,8 @@ func TestArchiveTruncation(t *testing.T) {
 // TestSegmentsAreDeterministic checks that different nodes produce identical segments and that the
 // newest record is never archived.
 func TestSegmentsAreDeterministic(t *testing.T) {
-	entries := history(22, 200)
-	var made [][]byte
+	entries := history(randSeed(22), 200)
+	var segments [][]byte
 	for _, n := range []int{150, 200} {
 		s := open(t, vfs.NewMem())
 		s.Apply(entries[:n])
@@ -163,9 +163,9 @@ func TestSegmentsAreDeterministic(t *testing.T) {
 			t.Error("segment includes the newest record")
 		}
 		v.Close()
-		made = append(made, b.Bytes())
+		segments = append(segments, b.Bytes())
 	}
-	if !bytes.Equal(made[0], made[1]) {
+	if !bytes.Equal(segments[0], segments[1]) {
 		t.Error("two segments of the same records differ")
 	}
 }
@@ -174,7 +174,7 @@ func TestSegmentsAreDeterministic(t *testing.T) {
 // not in its own event log.
 func TestTruncationMismatchIsFatal(t *testing.T) {
 	for _, last := range []eventlog.Link{{Seq: 5}, {Seq: 1000}} {
-		s := filled(t, vfs.NewMem(), 23, 50)
+		s := filled(t, vfs.NewMem(), randSeed(23), 50)
 		if !panics(func() { applyTruncation(s, last) }) {
 			t.Errorf("truncation at mismatched record %d was accepted", last.Seq)
 		}
@@ -184,7 +184,7 @@ func TestTruncationMismatchIsFatal(t *testing.T) {
 // TestRewriteTruncatedLog checks that a full rewrite works without the archive, while a
 // point-in-time restore requires it.
 func TestRewriteTruncatedLog(t *testing.T) {
-	s := filled(t, vfs.NewMem(), 24, 300)
+	s := filled(t, vfs.NewMem(), randSeed(24), 300)
 	var a memArchive
 	a.fill(t, s, 2)
 	snap := stream(t, s)

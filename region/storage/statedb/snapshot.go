@@ -43,7 +43,7 @@ func (s *snapshot) WriteTo(w io.Writer) (int64, error) {
 // Mark implements eventlog.Snapshot. It verifies the local state, flushes it to disk and returns
 // only a snapshot header, so its cost does not grow with the length of the event log.
 func (s *snapshot) Mark() ([]byte, error) {
-	if m, ok := s.view.domain.(MarkerSupport); !ok || !m.Marks(s.view) {
+	if m, ok := s.view.domain.(MarkerSupport); !ok || !m.SupportsMarkers(s.view) {
 		return nil, nil
 	}
 	if err := s.view.check(); err != nil {

@@ -35,7 +35,7 @@ func stream(t testing.TB, s *pebbleStore) []byte {
 }
 
 // filled returns a store with n seeded random log entries applied.
-func filled(t testing.TB, fs vfs.FS, seed uint64, n int) *pebbleStore {
+func filled(t testing.TB, fs vfs.FS, seed randSeed, n int) *pebbleStore {
 	t.Helper()
 	s := open(t, fs)
 	s.Apply(history(seed, n))
@@ -45,7 +45,7 @@ func filled(t testing.TB, fs vfs.FS, seed uint64, n int) *pebbleStore {
 // TestRestore checks that a restored store matches its source, also after further entries, and that
 // a View opened before the restore stays valid.
 func TestRestore(t *testing.T) {
-	entries := history(5, 300)
+	entries := history(randSeed(5), 300)
 	from := open(t, vfs.NewMem())
 	from.Apply(entries[:200])
 	snap := stream(t, from)
@@ -103,7 +103,7 @@ func TestRestore(t *testing.T) {
 // restore. Otherwise the next Open could delete files that are still being written.
 func TestCloseWaitsForReplacedDatabase(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		other := stream(t, filled(t, vfs.NewMem(), 8, 20))
+		other := stream(t, filled(t, vfs.NewMem(), randSeed(8), 20))
 		s, err := openStore(config(vfs.NewMem()))
 		if err != nil {
 			t.Fatal(err)
@@ -142,7 +142,7 @@ func generations(t testing.TB, fs vfs.FS) (names []string) {
 // TestRestoreContained checks that restoring an ancestor of the current state, as happens at every
 // restart, is a no-op, while a divergent snapshot replaces the state even if it is shorter.
 func TestRestoreContained(t *testing.T) {
-	entries := history(6, 100)
+	entries := history(randSeed(6), 100)
 	s := open(t, vfs.NewMem())
 	empty := stream(t, s)
 	s.Apply(entries[:60])
@@ -155,7 +155,7 @@ func TestRestoreContained(t *testing.T) {
 			t.Errorf("restoring an already applied snapshot was not a no-op: %v", err)
 		}
 	}
-	other := filled(t, vfs.NewMem(), 7, 60)
+	other := filled(t, vfs.NewMem(), randSeed(7), 60)
 	if err := s.Restore(bytes.NewReader(stream(t, other))); err != nil || s.Meta() != other.Meta() {
 		t.Errorf("restoring a divergent history: %v, at %+v", err, s.Meta())
 	}
@@ -164,12 +164,12 @@ func TestRestoreContained(t *testing.T) {
 // TestRestoreRejectsBadSnapshots checks that corrupt, truncated, padded and foreign snapshots leave
 // the store unchanged.
 func TestRestoreRejectsBadSnapshots(t *testing.T) {
-	snap := stream(t, filled(t, vfs.NewMem(), 8, 60))
+	snap := stream(t, filled(t, vfs.NewMem(), randSeed(8), 60))
 	foreign := func(change func(*Config)) []byte {
 		c := config(vfs.NewMem())
 		change(&c)
 		s := openWith(t, c)
-		s.Apply(history(8, 60))
+		s.Apply(history(randSeed(8), 60))
 		return stream(t, s)
 	}
 	type bad struct {
@@ -190,7 +190,7 @@ func TestRestoreRejectsBadSnapshots(t *testing.T) {
 		list = append(list, bad{"flipped", flipped}, bad{"cut", snap[:r.IntN(len(snap))]})
 	}
 	fs := vfs.NewMem()
-	s := filled(t, fs, 10, 20)
+	s := filled(t, fs, randSeed(10), 20)
 	before, rowsBefore := s.Meta(), dump(s)
 	for _, b := range list {
 		if err := s.Check(bytes.NewReader(b.snap)); err == nil {
@@ -208,7 +208,7 @@ func TestRestoreRejectsBadSnapshots(t *testing.T) {
 // TestRestoreRejectsInconsistentRows covers snapshots from a corrupt source: the checksums are
 // valid, but the rows do not match the header's digest or hash chain.
 func TestRestoreRejectsInconsistentRows(t *testing.T) {
-	s := filled(t, vfs.NewMem(), 11, 60)
+	s := filled(t, vfs.NewMem(), randSeed(11), 60)
 	v := s.view()
 	defer v.Close()
 	forge := func(m Meta, change func(key, value []byte) (bool, []byte)) []byte {
@@ -262,7 +262,7 @@ func TestRestoreRejectsInconsistentRows(t *testing.T) {
 func TestSnapshotIsDurable(t *testing.T) {
 	fs := vfs.NewCrashableMem()
 	s := open(t, fs)
-	for _, e := range history(12, 50) { // one entry at a time, since a huge batch would be flushed immediately
+	for _, e := range history(randSeed(12), 50) { // one at a time, since a huge batch would be flushed immediately
 		s.Apply([]eventlog.Entry{e})
 	}
 	n, err := s.Snapshot()
@@ -285,7 +285,7 @@ func TestSnapshotIsDurable(t *testing.T) {
 // TestPowerLossInRestore cuts power at every file operation of a restore. The store must reopen
 // with either the complete old state or the complete new one.
 func TestPowerLossInRestore(t *testing.T) {
-	from := filled(t, vfs.NewMem(), 13, 100)
+	from := filled(t, vfs.NewMem(), randSeed(13), 100)
 	snap := stream(t, from)
 	olds, news := 0, 0
 	for step, done := 0, false; !done; step++ {
@@ -306,7 +306,7 @@ func TestPowerLossInRestore(t *testing.T) {
 			return nil
 		}))
 		s := open(t, fs)
-		s.Apply(history(14, 30))
+		s.Apply(history(randSeed(14), 30))
 		held := &snapshot{s.view()}                              // prevents deletion of the old database
 		if _, err := held.WriteTo(&bytes.Buffer{}); err != nil { // makes the old state durable
 			t.Fatal(err)
@@ -343,7 +343,7 @@ func TestPowerLossInRestore(t *testing.T) {
 // FuzzRestore checks that no input makes Restore panic, accept inconsistent rows, or change the
 // state when it fails.
 func FuzzRestore(f *testing.F) {
-	snap := stream(f, filled(f, vfs.NewMem(), 15, 30))
+	snap := stream(f, filled(f, vfs.NewMem(), randSeed(15), 30))
 	f.Add(snap)
 	f.Add(snap[:len(snap)/2])
 	f.Add(stream(f, open(f, vfs.NewMem())))
@@ -363,7 +363,7 @@ func FuzzRestore(f *testing.F) {
 
 // FuzzRows fuzzes the decoders for the metadata row, event log rows and the CURRENT file.
 func FuzzRows(f *testing.F) {
-	s := filled(f, vfs.NewMem(), 16, 5)
+	s := filled(f, vfs.NewMem(), randSeed(16), 5)
 	f.Add(eventKey(1), s.Meta().encode())
 	v, _ := s.Get(eventKey(1))
 	f.Add(eventKey(1), v)
@@ -400,7 +400,7 @@ func TestMark(t *testing.T) {
 		}
 		return b
 	}
-	entries := history(31, 300)
+	entries := history(randSeed(31), 300)
 	s := open(t, vfs.NewMem())
 	s.Apply(entries[:200])
 	b := mark(s)
@@ -410,7 +410,7 @@ func TestMark(t *testing.T) {
 	if err := s.Restore(bytes.NewReader(b)); err != nil || s.Meta() != at {
 		t.Errorf("on the same node: %v", err)
 	}
-	for what, other := range map[string]*pebbleStore{"an empty state": open(t, vfs.NewMem()), "another history": filled(t, vfs.NewMem(), 32, 300)} {
+	for what, other := range map[string]*pebbleStore{"an empty state": open(t, vfs.NewMem()), "another history": filled(t, vfs.NewMem(), randSeed(32), 300)} {
 		if err := other.Restore(bytes.NewReader(b)); err == nil {
 			t.Errorf("%s accepted the marker", what)
 		}
@@ -418,7 +418,7 @@ func TestMark(t *testing.T) {
 	if err := s.Check(bytes.NewReader(b)); err == nil {
 		t.Error("Check accepted a marker as a snapshot from another node")
 	}
-	for what, spoil := range map[string]struct{ key, value []byte }{
+	for what, corruption := range map[string]struct{ key, value []byte }{
 		"a counter": {[]byte("k/all"), []byte("wrong")}, "a record": {eventKey(at.Seq - 3), canonical.Marshal(Stored{Record: []byte("x")})},
 	} {
 		c := config(vfs.NewMem())
@@ -426,7 +426,7 @@ func TestMark(t *testing.T) {
 		c.Fatal = func(err error) { reason = err }
 		s := openWith(t, c)
 		s.Apply(entries)
-		if err := s.current.Load().db.Set(spoil.key, spoil.value, pebble.NoSync); err != nil {
+		if err := s.current.Load().db.Set(corruption.key, corruption.value, pebble.NoSync); err != nil {
 			t.Fatal(err)
 		}
 		v := s.view()
@@ -442,7 +442,7 @@ func TestDigestAuditIsAmortized(t *testing.T) {
 	c := config(vfs.NewMem())
 	c.Fatal = func(error) {}
 	s := openWith(t, c)
-	entries := history(31, 300)
+	entries := history(randSeed(31), 300)
 	s.Apply(entries[:200])
 	g := s.current.Load()
 	g.nextAudit.Store(s.Meta().Seq + 10)
@@ -463,9 +463,9 @@ func TestDigestAuditIsAmortized(t *testing.T) {
 	}
 }
 
-// TestHurry checks that Hurry aborts the digest audit, and that the audit detects corruption
+// TestSkipAudit checks that SkipAudit aborts the digest audit, and that the audit detects corruption
 // otherwise.
-func TestHurry(t *testing.T) {
+func TestSkipAudit(t *testing.T) {
 	s := open(t, vfs.NewMem())
 	var events []eventlog.Event
 	for i := range 5000 {
@@ -475,9 +475,9 @@ func TestHurry(t *testing.T) {
 	v := s.view()
 	defer v.Close()
 	v.meta.Digest[0] ^= 1
-	s.Hurry()
+	s.SkipAudit()
 	if err := v.checkRows(); err != nil {
-		t.Errorf("digest audit ran despite Hurry: %v", err)
+		t.Errorf("digest audit ran despite SkipAudit: %v", err)
 	}
 	v.gen.skipAudit.Store(false)
 	if err := v.checkRows(); err == nil {
@@ -490,7 +490,7 @@ func TestSnapshotOfOtherHistoryIsFatal(t *testing.T) {
 	c := config(vfs.NewMem())
 	c.Fatal = func(err error) { fatal = err }
 	s := openWith(t, c)
-	entries := history(8, 60)
+	entries := history(randSeed(8), 60)
 	s.Apply(entries[:30])
 
 	for _, n := range []int{10, 30, 60} {
@@ -500,7 +500,7 @@ func TestSnapshotOfOtherHistoryIsFatal(t *testing.T) {
 			t.Errorf("a snapshot of the same history at entry %d: %v", n, err)
 		}
 	}
-	err := s.Check(bytes.NewReader(stream(t, filled(t, vfs.NewMem(), 9, 60))))
+	err := s.Check(bytes.NewReader(stream(t, filled(t, vfs.NewMem(), randSeed(9), 60))))
 	if err == nil || !errors.Is(fatal, eventlog.ErrContradicted) {
 		t.Errorf("Check returned %v, and the fatal error is %v; want ErrContradicted", err, fatal)
 	}

@@ -82,7 +82,7 @@ func TestStorageFails(t *testing.T) {
 // the error of a directory's sync.
 func TestSyncFailsDuringOpen(t *testing.T) {
 	mem := vfs.NewCrashableMem()
-	open(t, mem).Apply(history(20, 50))
+	open(t, mem).Apply(history(randSeed(20), 50))
 	for failAt := int64(1); ; failAt++ {
 		var syncs atomic.Int64
 		disk := mem.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: 100, RNG: rand.New(rand.NewPCG(0, 0))})
@@ -131,7 +131,7 @@ func applyUntilFailure(s *pebbleStore) {
 // log then reproduces the state of a store that never crashed.
 func TestPowerLoss(t *testing.T) {
 	sizetest.Slow(t)
-	entries := history(20, 300)
+	entries := history(randSeed(20), 300)
 	whole := open(t, vfs.NewMem())
 	whole.Apply(entries)
 	behind := 0
@@ -186,7 +186,7 @@ func BenchmarkApply(b *testing.B) {
 
 // BenchmarkGet measures a point lookup.
 func BenchmarkGet(b *testing.B) {
-	s := filled(b, vfs.NewMem(), 1, 400)
+	s := filled(b, vfs.NewMem(), randSeed(1), 400)
 	b.ReportAllocs()
 	for b.Loop() {
 		if _, ok := s.Get([]byte("k/all")); !ok {

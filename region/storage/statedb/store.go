@@ -25,7 +25,7 @@ type Config struct {
 	FS        vfs.FS // nil uses the OS file system
 	ClusterID string
 	Region    string
-	Life      uint64 // the Region's life (recovery epoch) for a new store; default 1
+	Life      uint64 // for a new store; default 1
 	Domain    Domain
 
 	// Precheck, if set, can fail Open before anything is written. It receives a state machine with the inspected
@@ -88,7 +88,7 @@ type Store interface {
 	WaitIndex(ctx context.Context, index uint64) error
 
 	Checkpoint(dir string) error
-	Hurry()
+	SkipAudit()
 	Close() error
 }
 
@@ -150,7 +150,7 @@ func newStore(cfg Config) (*pebbleStore, error) {
 	if cfg.Logger == nil {
 		cfg.Logger = slog.New(slog.DiscardHandler)
 	}
-	cfg.Life = max(cfg.Life, 1) // lives (recovery epochs) start at 1
+	cfg.Life = max(cfg.Life, 1)
 	if cfg.MemTableBytes == 0 {
 		cfg.MemTableBytes = 4 << 20
 	}
@@ -234,9 +234,9 @@ func (s *pebbleStore) create() error {
 	return nil
 }
 
-// Hurry makes a snapshot in progress skip its slow recomputation of the state digest. Call it
+// SkipAudit makes a snapshot in progress skip its slow recomputation of the state digest. Call it
 // before shutdown, which waits for that snapshot.
-func (s *pebbleStore) Hurry() { s.current.Load().skipAudit.Store(true) }
+func (s *pebbleStore) SkipAudit() { s.current.Load().skipAudit.Store(true) }
 
 // Close waits for all views and snapshots to be released and then closes the database. The store
 // must not be used once Close has been called.

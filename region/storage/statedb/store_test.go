@@ -45,10 +45,11 @@ func openWith(t testing.TB, c Config) *pebbleStore {
 	return s
 }
 
-// history returns n seeded random log entries: counter and secret updates, empty entries and stale
-// records.
-func history(seed uint64, n int) []eventlog.Entry {
-	r := rand.New(rand.NewPCG(seed, 2))
+type randSeed uint64
+
+// history returns n seeded random log entries: counter and secret updates, empty entries and stale records.
+func history(seed randSeed, n int) []eventlog.Entry {
+	r := rand.New(rand.NewPCG(uint64(seed), 2))
 	var entries []eventlog.Entry
 	term := uint64(1)
 	secretNames := []string{"red", "green", "blue"}
@@ -114,7 +115,7 @@ func recomputed(r rows.Reader) (d Digest) {
 // TestApply checks that the rows, position, hash chain and digest do not depend on batch boundaries
 // or restarts.
 func TestApply(t *testing.T) {
-	entries := history(1, 400)
+	entries := history(randSeed(1), 400)
 	whole := open(t, vfs.NewMem())
 	want := whole.Apply(entries)
 	fs := vfs.NewMem()
@@ -343,7 +344,7 @@ func TestOnApplyOrdering(t *testing.T) {
 // TestView checks that a View is isolated from later writes and that a scan can stop early.
 func TestView(t *testing.T) {
 	s := open(t, vfs.NewMem())
-	entries := history(4, 100)
+	entries := history(randSeed(4), 100)
 	s.Apply(entries[:50])
 	v := s.view()
 	defer v.Close()

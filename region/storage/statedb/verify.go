@@ -25,7 +25,7 @@ const maxProblems = 20
 // Report is the result of [Verify].
 type Report struct {
 	Meta    Meta   // stored metadata, including the digest that the node maintained
-	Life    uint64 // current recovery epoch: Meta.Life, or a later one started by a log record
+	Life    uint64 // Meta.Life, or a later one started by a log record
 	Digest  Digest // digest of the state obtained by replaying the event log
 	Stored  Digest // digest recomputed from the rows on disk
 	ChainOK bool   // the hash chain is intact from the first record to the last
@@ -216,15 +216,14 @@ func verify(db *pebble.DB, d Domain, past ArchiveReader, witnesses []ChainWitnes
 	v := verifier{
 		Report:    Report{Meta: m},
 		domain:    d,
-		past:      past,
+		archive:   past,
 		stored:    stored,
 		replayed:  reader{empty, panicOnRead},
 		head:      newQueueHead(d), // a cache that speeds up the replay's scans
 		witnessed: map[uint64][32]byte{},
 	}
 
-	// The Region's life (recovery epoch) increases when it loses part of its log. The metadata has the life
-	// that the store began with, and a later log record may have raised it.
+	// The metadata has the life that the store began with, and a later log record may have raised it.
 	v.Life = m.Life
 	if l, ok := d.(LifeReporter); ok {
 		v.Life = max(v.Life, l.Life(stored))
@@ -250,7 +249,7 @@ func verify(db *pebble.DB, d Domain, past ArchiveReader, witnesses []ChainWitnes
 type verifier struct {
 	Report
 	domain           Domain
-	past             ArchiveReader
+	archive          ArchiveReader
 	stored, replayed reader
 	witnessed        map[uint64][32]byte // witnessed hash chain values by sequence number
 	head             *queueHead          // cached queue head; without it, each replayed record rescans all tombstones
@@ -291,7 +290,7 @@ func keysInPath(path string) (ids []string) {
 func (v *verifier) replay(into *pebble.DB) bool {
 	v.ChainOK = true
 	last, state := Stored{Chain: v.Meta.start().Chain}, Meta{}
-	for e, err := range v.stored.history(v.Meta, v.past, 1) {
+	for e, err := range v.stored.history(v.Meta, v.archive, 1) {
 		if err != nil {
 			v.Unread = err
 			if !errors.Is(err, fs.ErrNotExist) {

@@ -216,12 +216,12 @@ func TestVerifyDetectsRewrittenHistory(t *testing.T) {
 	another := witness
 	another.Life++
 	for _, tt := range []struct {
-		name string
-		fs   vfs.FS
-		told ChainWitness
-		ok   bool
+		name    string
+		fs      vfs.FS
+		witness ChainWitness
+		ok      bool
 	}{{"original history", fs, witness, true}, {"another", other, witness, false}, {"witness from another life", other, another, true}} {
-		r, err := Verify(tt.fs, "state", logtest.Counters{}, nil, tt.told)
+		r, err := Verify(tt.fs, "state", logtest.Counters{}, nil, tt.witness)
 		if err != nil {
 			t.Fatalf("%s: Verify: %v", tt.name, err)
 		}

@@ -9,19 +9,21 @@ import (
 	"sync"
 )
 
-// Wire is an in-memory net.Listener with a matching dialer, for use in virtual time. Create one
-// with [NewWire].
-type Wire struct {
+// MemListener is an in-memory net.Listener with a matching dialer, for use in virtual time. Create one
+// with [NewMemListener].
+type MemListener struct {
 	accepts chan net.Conn
 	closed  chan struct{}
 	once    sync.Once
 }
 
-// NewWire returns a new in-memory listener.
-func NewWire() *Wire { return &Wire{accepts: make(chan net.Conn), closed: make(chan struct{})} }
+// NewMemListener returns a new in-memory listener.
+func NewMemListener() *MemListener {
+	return &MemListener{accepts: make(chan net.Conn), closed: make(chan struct{})}
+}
 
 // Dial connects to the listener, ignoring the address.
-func (w *Wire) Dial(ctx context.Context, _, _ string) (net.Conn, error) {
+func (w *MemListener) Dial(ctx context.Context, _, _ string) (net.Conn, error) {
 	a, b := net.Pipe()
 	ours, theirs := newBuffered(a), newBuffered(b)
 	select {
@@ -35,7 +37,7 @@ func (w *Wire) Dial(ctx context.Context, _, _ string) (net.Conn, error) {
 }
 
 // Accept implements net.Listener.
-func (w *Wire) Accept() (net.Conn, error) {
+func (w *MemListener) Accept() (net.Conn, error) {
 	select {
 	case c := <-w.accepts:
 		return c, nil
@@ -45,10 +47,10 @@ func (w *Wire) Accept() (net.Conn, error) {
 }
 
 // Close implements net.Listener.
-func (w *Wire) Close() error { w.once.Do(func() { close(w.closed) }); return nil }
+func (w *MemListener) Close() error { w.once.Do(func() { close(w.closed) }); return nil }
 
 // Addr implements net.Listener.
-func (w *Wire) Addr() net.Addr { return &net.TCPAddr{} }
+func (w *MemListener) Addr() net.Addr { return &net.TCPAddr{} }
 
 // buffered adds a write buffer to one end of a net.Pipe, so that it behaves like a socket.
 type buffered struct {

@@ -10,7 +10,7 @@ import (
 )
 
 // A node's key ring can be copied as soon as cluster.json lists the receiver, before the node has reloaded the file.
-func TestStandingListsNodesOfTheFileOnDisk(t *testing.T) {
+func TestMemberStatusListsNodesOfTheFileOnDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := nodetest.New(t, 2, "us-east-1")
 		c.Ready()
@@ -21,7 +21,7 @@ func TestStandingListsNodesOfTheFileOnDisk(t *testing.T) {
 		if err := layout.WriteCluster(c.Dir, file); err != nil {
 			t.Fatal(err)
 		}
-		if got, want := node.Standing(c.Nodes["us-east-1/1"]).Listed, nodes[0].ID+" "+nodes[1].ID; got != want {
+		if got, want := node.MemberStatus(c.Nodes["us-east-1/1"]).Listed, nodes[0].ID+" "+nodes[1].ID; got != want {
 			t.Errorf("the node lists %q, want %q", got, want)
 		}
 	})

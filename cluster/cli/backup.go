@@ -38,7 +38,7 @@ the standard AWS configuration. Set AWS_ENDPOINT_URL_S3 for storage other than A
   meridian restore backups --keyring /safe --data restored
   meridian backup us-east-1 us-east-1.backup --keyring /safe/us-east-1
   meridian backup --to s3://backups/meridian --keyring /safe`,
-		Args:              between(0, 2),
+		Args:              argsBetween(0, 2),
 		ValidArgsFunction: a.completeTargets(),
 		RunE: with(a.open, func(ctx context.Context, c *operate.Cluster, args []string) error {
 			switch {
@@ -55,11 +55,11 @@ the standard AWS configuration. Set AWS_ENDPOINT_URL_S3 for storage other than A
 				}
 				o.Region, o.To = args[0], args[1]
 			}
-			made, err := c.BackupWith(ctx, o)
-			if len(made) == 0 {
+			backups, err := c.BackupWith(ctx, o)
+			if len(backups) == 0 {
 				return err
 			}
-			return errors.Join(err, a.printBackups(made))
+			return errors.Join(err, a.printBackups(backups))
 		}),
 	})
 	cmd.Flags().StringVar(&o.To, "to", "", "back up all Regions to this directory or s3://BUCKET/PREFIX")

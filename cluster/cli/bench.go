@@ -80,7 +80,7 @@ The benchmark creates keys in each cluster, in accounts of its own: 777788880000
 			"or URLs such as http://127.0.0.1:8080")
 	f.StringSliceVar(&o.calls, "operation", nil,
 		"operations to measure (default all: "+strings.Join(kindNames(), ", ")+")")
-	_ = cmd.RegisterFlagCompletionFunc("operation", complete(fixed(kindNames()...), noFiles))
+	_ = cmd.RegisterFlagCompletionFunc("operation", complete(fixedValues(kindNames()...), noFiles))
 	f.StringSliceVar(&o.beside, "beside", nil,
 		"background workloads to run during the benchmark: "+strings.Join(backgroundLoadNames(), ", "))
 	f.BoolVar(&o.viaGateway, "gateway", false, "send requests through the gateway and include its cost")

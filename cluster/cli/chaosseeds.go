@@ -72,11 +72,11 @@ type seedSearch struct {
 	violation *chaos.Report // the first
 }
 
-// A seedPlayer runs the seed o.Seed on a new cluster; see playSeed.
-type seedPlayer func(ctx context.Context, o *chaosFlags) (*chaos.Report, *evidence.Files, error)
+// A seedRunner runs the seed o.Seed on a new cluster; see runSeed.
+type seedRunner func(ctx context.Context, o *chaosFlags) (*chaos.Report, *evidence.Files, error)
 
 // searchRealSeeds implements --seeds without --simulate. The summary is printed even if the search is interrupted.
-func (a *app) searchRealSeeds(ctx context.Context, o *chaosFlags, play seedPlayer) error {
+func (a *app) searchRealSeeds(ctx context.Context, o *chaosFlags, play seedRunner) error {
 	s := &seedSearch{Next: o.Seed, Problems: map[uint64]string{}, Evidence: map[uint64]string{}}
 	s.Tally = chaos.NewTally(buildVersion())
 	flags, began := &o.simulation, time.Now()
@@ -118,7 +118,7 @@ func (a *app) searchRealSeeds(ctx context.Context, o *chaosFlags, play seedPlaye
 	switch {
 	case s.violation != nil:
 		if o.shrink {
-			a.shrinkRun(ctx, *o, s.violation, a.playQuietly)
+			a.shrinkRun(ctx, *o, s.violation, a.runSeedQuietly)
 		}
 		return errors.Join(err, errReported)
 	case len(s.Problems) > 0:

@@ -47,7 +47,7 @@ const completionTimeout = 2 * time.Second
 // and a description. It returns nil if it needs a server and none responds.
 type lister func(context.Context) []string
 
-func fixed(values ...string) lister { return func(context.Context) []string { return values } }
+func fixedValues(values ...string) lister { return func(context.Context) []string { return values } }
 
 const withFiles, noFiles = true, false // whether the shell also offers file names
 
@@ -88,12 +88,12 @@ func (a *app) addCompletion(cmd *cobra.Command) {
 	byFlag := map[string]cobra.CompletionFunc{
 		"action":         complete(operationNames("kms:"), noFiles),
 		"key":            complete(a.keyNames, noFiles),
-		"lag":            complete(fixed(lagprofile.Presets()...), withFiles),
+		"lag":            complete(fixedValues(lagprofile.Presets()...), withFiles),
 		"link":           regions,
 		"operation":      complete(operationNames(""), noFiles),
 		"region":         regions,
-		"regions":        complete(fixed(awsregion.Names()...), noFiles),
-		"survive-outage": complete(fixed(awsregion.Names()...), noFiles),
+		"regions":        complete(fixedValues(awsregion.Names()...), noFiles),
+		"survive-outage": complete(fixedValues(awsregion.Names()...), noFiles),
 	}
 	cmd.Flags().VisitAll(func(f *pflag.Flag) {
 		if offer, ok := byFlag[f.Name]; ok {

@@ -26,7 +26,7 @@ Exits with code 1 if it finds a serious problem.`,
 			findings := a.diagnose(cmd.Context())
 			err := a.show(findings, view.Table(func(row func(string, ...any)) {
 				for _, f := range findings {
-					row("%s\t%s\t%s", f.Grade, f.About, a.expandCommands(f.Says))
+					row("%s\t%s\t%s", f.Grade, f.About, a.expandCommands(f.Text))
 				}
 			}))
 			for _, f := range findings {
@@ -41,7 +41,7 @@ Exits with code 1 if it finds a serious problem.`,
 
 func (a *app) diagnose(ctx context.Context) []operate.Finding {
 	failed := func(err error) []operate.Finding {
-		return []operate.Finding{{Grade: operate.Bad, About: "server", Says: message(classifyAPIError(err))}}
+		return []operate.Finding{{Grade: operate.Bad, About: "server", Text: message(classifyAPIError(err))}}
 	}
 	t, err := a.findTarget(ctx)
 	switch {
@@ -73,9 +73,9 @@ func (a *app) withFaultFindings(ctx context.Context, findings []operate.Finding)
 		case isLag && f.AtStart && lag >= 0:
 			findings[lag].Grade = operate.Good
 		case isLag && f.AtStart:
-			findings = append(findings, operate.Finding{Grade: operate.Good, About: "lag profile", Says: f.Text})
+			findings = append(findings, operate.Finding{Grade: operate.Good, About: "lag profile", Text: f.Text})
 		case isLag && lag < 0, !shownByStatus(f):
-			warning := operate.Finding{Grade: operate.Warning, About: "fault", Says: faultWithRemoval(f)}
+			warning := operate.Finding{Grade: operate.Warning, About: "fault", Text: faultWithRemoval(f)}
 			findings = append(findings, warning)
 		}
 	}

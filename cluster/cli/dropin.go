@@ -54,13 +54,13 @@ func (a *app) applyEmulatorEnv(cmd *cobra.Command, o *serveFlags) error {
 		return fmt.Errorf("%w: %w", operate.ErrUsage, err)
 	}
 	if !flags.Changed("listen") && !flags.Changed("port") {
-		o.Gateway.ExtraPort = emulator.ExtraPort // a second port for the gateway
+		o.Gateway.ExtraPort = emulator.ExtraPort
 	}
 	// Tell the user when a generic variable such as REGION takes effect: it may be meant for another program.
 	a.noteUnprefixedVariables(emulator, flags)
-	o.DropInAccount = emulator.Account // the account of callers with an unknown access key
-	o.DropInHost = emulator.Host       // one more host name that clients may use
-	o.SeedRegion = emulator.SeedRegion // the Region of seed file keys that name none
+	o.DropInAccount = emulator.Account
+	o.DropInHost = emulator.Host
+	o.SeedRegion = emulator.SeedRegion
 
 	// The clients' default Region must be among those that the server starts.
 	needsExtraRegion := emulator.Region != "" && !slices.Contains(operate.DefaultRegions(), emulator.Region)
@@ -155,8 +155,8 @@ func (a *app) startDropIn(ctx context.Context, o *serveFlags) (*dropin.Stages, e
 		stored, _ = layout.ReadCluster(layout.Dir(o.Dir)) // the start reports a damaged file
 	}
 	if o.Dir != "" && stored == nil {
-		next := o.Prepared
-		o.Prepared = func(ctx context.Context, c *operate.Cluster) error {
+		next := o.OnPrepared
+		o.OnPrepared = func(ctx context.Context, c *operate.Cluster) error {
 			if err := datadir.MarkUnfinished(c.Dir); err != nil || next == nil {
 				return err
 			}
@@ -226,7 +226,7 @@ func scriptError(stages *dropin.Stages, dir string) error {
 // LocalStack, it runs the user's init scripts: those of the ready stage before it prints "Ready.", and
 // those of the shutdown stage at the end.
 func (a *app) serveDropIn(ctx context.Context, c *inprocess.Cluster, o *serveFlags, stages *dropin.Stages) error {
-	config := c.Client().File // the cluster's stored configuration
+	config := c.Client().File
 	endpoint := "http://" + config.Addr(config.Port)
 	// o.emulator holds the settings from LocalStack's and local-kms's environment variables. Its Region becomes
 	// the default of the user and the scripts if the cluster has it. Its account applies only to a new cluster.

@@ -21,7 +21,7 @@ func (a *app) eventualConsistency() *cobra.Command {
 directory must have been started with --allow-stale-reads.`,
 		Example: `  meridian eventual-consistency 2s
   meridian eventual-consistency off`,
-		Args: between(0, 1),
+		Args: argsBetween(0, 1),
 	})
 	cmd.RunE = a.withControl(func(ctx context.Context, api *controlapi.Client, args []string) (err error) {
 		var active controlapi.Consistency

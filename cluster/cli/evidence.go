@@ -20,11 +20,10 @@ import (
 // drawEvents returns a key's events with a column for each Region. The text says if a Region could not be read.
 func drawEvents(ctx context.Context, c *client.Client, key string) string {
 	const eventColumnWidth = 60 // for each Region
-	const color, showKeyIDs = false, false
 	regions := c.File.Names()
 	var text strings.Builder
 	out := escape.Writer(&text)
-	diagram := timeline.NewDiagram(out, regions, eventColumnWidth*max(len(regions), 2), color, showKeyIDs)
+	diagram := timeline.NewDiagram(out, regions, timeline.Layout{Width: eventColumnWidth * max(len(regions), 2)})
 	filter := newEventFilter(&eventsFlags{regions: regions, query: adminapi.EventQuery{Key: key}})
 	err := filter.readCommands(ctx, controlapi.Inspect(c), diagram.DrawCommand)
 	switch {

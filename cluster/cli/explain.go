@@ -55,7 +55,7 @@ Exit codes: 0 allowed; 1 denied or failed, or the --policy file is invalid; 2 no
   meridian explain --principal arn:aws:iam::111122223333:role/r --action kms:CreateKey --region eu-west-1 -o json
   meridian explain --principal arn:aws:iam::111122223333:root --action kms:Encrypt --key 1234abcd-12ab-34cd-56ef-1234567890ab --as-of 42
   meridian explain --policy policy.json`,
-		Args: between(0, 1),
+		Args: argsBetween(0, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) > 0 || !slices.ContainsFunc([]string{"principal", "action", "policy"}, cmd.Flags().Changed) {
 				return a.explainServed(cmd, args, o.region)

@@ -57,16 +57,16 @@ func TestOnlyAnEmptyMotoIsReset(t *testing.T) {
 		a := &app{err: &stderr, env: func(string) string { return "" }}
 		flags := &programServerFlags{forwardTo: emulator.URL + "/"}
 
-		around, err := flags.claimSurroundings(t.Context(), a)
+		upstream, err := flags.claimUpstream(t.Context(), a)
 		if err == nil {
 			for range 2 {
 				var server inprocess.ServeConfig
-				err := flags.configureServer(around.reset)(t.Context(), &server)
+				err := flags.configureServer(upstream.reset)(t.Context(), &server)
 				if err != nil || server.Gateway.OtherServices == nil {
 					t.Errorf("%s: the server does not forward: %v", tc.name, err)
 				}
 			}
-			around.release(t.Context(), a)
+			upstream.release(t.Context(), a)
 		}
 		if got := fmt.Sprint(stderr.String(), err); !strings.Contains(got, tc.message) {
 			t.Errorf("%s: got %q, want %q", tc.name, got, tc.message)

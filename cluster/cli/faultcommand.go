@@ -34,7 +34,7 @@ once. If one end names a Region and the other lists its nodes, the Region means 
 The fault is active when the command returns, and lasts until ` + "`meridian heal`" + ` or until --for
 expires. Running the command again replaces the fault.`,
 		Example:           example,
-		Args:              cobra.MatchAll(wellFormedLists, exactly(2)),
+		Args:              cobra.MatchAll(checkListArgs, exactly(2)),
 		ValidArgsFunction: a.completeTargets(noderole.All()...),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			values := faultspec.Values{}
@@ -75,8 +75,7 @@ expires. Running the command again replaces the fault.`,
 	return cmd
 }
 
-// wellFormedLists checks the syntax of the arguments that are lists.
-func wellFormedLists(_ *cobra.Command, args []string) error {
+func checkListArgs(_ *cobra.Command, args []string) error {
 	if err := faultspec.CheckLists(args...); err != nil {
 		return fmt.Errorf("%w: %w", operate.ErrUsage, err)
 	}

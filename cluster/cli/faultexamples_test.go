@@ -133,19 +133,19 @@ func checkInSchedule(t *testing.T, example string, cmd *cobra.Command) {
 	}
 }
 
-// observedWorld records the last faults that a scenario has injected.
-type observedWorld struct {
+// observedBackend records the last faults that a scenario has injected.
+type observedBackend struct {
 	world.World
 	fault world.Fault
 	act   []string
 }
 
-func (w *observedWorld) Fault(ctx context.Context, f world.Fault) error {
+func (w *observedBackend) Fault(ctx context.Context, f world.Fault) error {
 	w.fault = f
 	return w.World.Fault(ctx, f)
 }
 
-func (w *observedWorld) Act(ctx context.Context, act world.Act, targets ...string) error {
+func (w *observedBackend) Act(ctx context.Context, act world.Act, targets ...string) error {
 	w.act = append([]string{string(act)}, targets...)
 	return w.World.Act(ctx, act, targets...)
 }
@@ -161,7 +161,7 @@ func checkInScenario(t *testing.T, example string, cmd *cobra.Command) {
 		t.Fatal(err)
 	}
 	defer backend.Close()
-	w := &observedWorld{World: backend}
+	w := &observedBackend{World: backend}
 	if report := scenario.Run(t.Context(), s, w, io.Discard, scenario.Options{}); report.Verdict != scenario.Passed {
 		t.Fatal(report.Reason)
 	}

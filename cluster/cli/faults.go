@@ -133,8 +133,8 @@ func (a *app) showNetworkFaults(list []controlapi.Fault) error {
 	return a.show(network, "")
 }
 
-// subjects returns the Regions or nodes of the faults in list that have the given kind.
-func subjects(list []controlapi.Fault, kind fault.Kind) []string {
+// faultTargets returns the Regions or nodes of the faults in list that have the given kind.
+func faultTargets(list []controlapi.Fault, kind fault.Kind) []string {
 	names := []string{}
 	for _, f := range list {
 		if f.Kind == kind {

@@ -80,7 +80,7 @@ func (f *forwarding) attach(a *app, server *inprocess.ServeConfig, startMoto boo
 	}
 	f.install(proxy, server)
 	// Prepared runs once the data directory exists, before any node starts.
-	server.Prepared = func(ctx context.Context, c *operate.Cluster) error {
+	server.OnPrepared = func(ctx context.Context, c *operate.Cluster) error {
 		f.cluster = c
 		// Forwarded requests are not authenticated, so they are allowed only in a cluster that accepts the
 		// publicly known development access key anyway.
@@ -101,7 +101,7 @@ func (f *forwarding) attach(a *app, server *inprocess.ServeConfig, startMoto boo
 // file that rules forwarding out does not keep KMS from starting.
 func (f *forwarding) attachMoto(a *app, server *inprocess.ServeConfig, program string) {
 	f.install(stack.NewMotoProxy(program, f, slog.New(slog.NewTextHandler(a.err, nil))), server)
-	server.Prepared = func(ctx context.Context, c *operate.Cluster) error {
+	server.OnPrepared = func(ctx context.Context, c *operate.Cluster) error {
 		f.cluster = c
 		if err := f.CheckDevelopmentKeys(); err != nil {
 			a.note("Only KMS and STS are available: %v", err)

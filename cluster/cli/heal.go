@@ -36,7 +36,7 @@ and the clock stay as they are.`,
   meridian heal us-east-1/1,us-east-1/2 us-east-1
   meridian heal --all`,
 		Args: func(cmd *cobra.Command, args []string) error {
-			if err := wellFormedLists(cmd, args); err != nil {
+			if err := checkListArgs(cmd, args); err != nil {
 				return err
 			}
 			if len(args) == 1 {
@@ -45,7 +45,7 @@ and the clock stay as they are.`,
 			if len(args) > 0 && request.All {
 				return fmt.Errorf("%w: heal --all takes no arguments", operate.ErrUsage)
 			}
-			return between(0, 2)(cmd, args)
+			return argsBetween(0, 2)(cmd, args)
 		},
 		ValidArgsFunction: a.completeTargets(noderole.Leader, noderole.Follower),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -68,7 +68,7 @@ and the clock stay as they are.`,
 			} else {
 				a.note("healed")
 			}
-			a.noteLeft(ctx, left)
+			a.noteRemainingFaults(ctx, left)
 			return a.showNetworkFaults(left)
 		},
 	})
@@ -88,17 +88,17 @@ func (a *app) sendHeal(ctx context.Context, request controlapi.Heal) error {
 	return send(api)
 }
 
-// noteLeft names the faults that heal left, and the commands that repair the cluster.
-func (a *app) noteLeft(ctx context.Context, left []controlapi.Fault) {
-	down, next := subjects(left, controlapi.KindStopped), []string(nil)
+// noteRemainingFaults names the faults that heal left, and the commands that repair the cluster.
+func (a *app) noteRemainingFaults(ctx context.Context, left []controlapi.Fault) {
+	down, next := faultTargets(left, controlapi.KindStopped), []string(nil)
 	if in, err := a.inspector(ctx); err == nil {
 		if s, err := a.fetchStatus(ctx, in); err == nil {
 			down, next = s.Nodes(view.Stopped, view.Failed), s.RepairCommands()
 		}
 	}
-	a.noteStill("down", down)
-	a.noteStill("paused", subjects(left, controlapi.KindPaused))
-	a.noteStill("not replicating", subjects(left, controlapi.KindSyncPaused))
+	a.noteUnhealed("down", down)
+	a.noteUnhealed("paused", faultTargets(left, controlapi.KindPaused))
+	a.noteUnhealed("not replicating", faultTargets(left, controlapi.KindSyncPaused))
 	for _, f := range left {
 		switch {
 		case f.Kind == controlapi.KindStopped, f.Kind == controlapi.KindPaused, f.Kind == controlapi.KindSyncPaused:
@@ -113,9 +113,9 @@ func (a *app) noteLeft(ctx context.Context, left []controlapi.Fault) {
 	}
 }
 
-// noteStill lists the nodes or Regions that remain in a state that heal does not clear, such as
+// noteUnhealed lists the nodes or Regions that remain in a state that heal does not clear, such as
 // paused.
-func (a *app) noteStill(state string, names []string) {
+func (a *app) noteUnhealed(state string, names []string) {
 	if len(names) > 0 {
 		a.note("still %s: %s", state, strings.Join(names, ", "))
 	}

@@ -68,7 +68,7 @@ that file's shares replace all others. An invalid file changes nothing.
 Nodes also reload identity.yaml in the data directory within a second of any change.`,
 		Example: `  meridian identity reload
   meridian identity reload identity.yaml`,
-		Args: between(0, 1),
+		Args: argsBetween(0, 1),
 		RunE: with(a.open, func(ctx context.Context, c *operate.Cluster, args []string) error {
 			path, err := c.IdentitySource()
 			if len(args) > 0 {

@@ -32,7 +32,7 @@ new node replaces the old one.
 Run administrative commands on the machine that has the cluster's data directory.`,
 		Example: `  meridian join m2Zm9v...
   ` + operate.TokenVariable + `=m2Zm9v... meridian join --region us-east-1 --address b.example.com`,
-		Args: between(0, 1),
+		Args: argsBetween(0, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return a.runJoin(cmd.Context(), args, req)
 		},

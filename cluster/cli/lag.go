@@ -228,7 +228,7 @@ Classes of delay within a Region:
   meridian lag set --link us-east-1,eu-west-1 --class properties --latency 90s
   meridian lag set --class aliases --latency 30s
   meridian lag set instant`,
-		Args:      between(0, 1),
+		Args:      argsBetween(0, 1),
 		ValidArgs: lagprofile.Presets(),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := change.validate(cmd, len(args) == 1); err != nil {
@@ -270,7 +270,7 @@ func (a *app) lagShow() *cobra.Command {
 		Short: "Show the active lag profile, or print a built-in one as YAML",
 		Example: `  meridian lag show
   meridian lag show aws-like > mine.yaml`,
-		Args:      between(0, 1),
+		Args:      argsBetween(0, 1),
 		ValidArgs: lagprofile.Presets(),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 0 {

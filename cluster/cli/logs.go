@@ -23,7 +23,7 @@ func (a *app) logs() *cobra.Command {
 		Example: `  meridian logs us-east-1/2
   meridian logs gateway
   meridian logs -f --last 10`,
-		Args:              between(0, 1),
+		Args:              argsBetween(0, 1),
 		ValidArgsFunction: a.completeTargets(noderole.All()...),
 		RunE: with(a.client, func(ctx context.Context, c *client.Client, args []string) error {
 			names, err := logNames(ctx, c, args)

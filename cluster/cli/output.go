@@ -82,8 +82,7 @@ func indent(message string) string {
 	return strings.ReplaceAll(strings.TrimRight(message, "\n"), "\n", "\n  ")
 }
 
-// lines formats names one per line.
-func lines(names []string) string { return strings.Join(names, "\n") + "\n" }
+func joinLines(names []string) string { return strings.Join(names, "\n") + "\n" }
 
 // createOutput creates the named file and returns a writer and a close function. An empty name
 // selects stdout.
@@ -155,7 +154,7 @@ func (a *app) printEndpoints(c *operate.Cluster, env string) error {
 	}
 	result := struct {
 		ClusterID string     `json:"clusterId"`
-		Folder    string     `json:"folder"`
+		DataDir   string     `json:"folder"`
 		Endpoint  string     `json:"endpoint"`
 		Regions   []endpoint `json:"regions"`
 	}{file.ID, string(c.Dir), gatewayURL, regions}

@@ -44,11 +44,11 @@ func programRegion(preferred string, served []string) string {
 // placeSeeds returns a copy of seeds, which may be nil, in which each key has a Region. A key that names none gets the
 // program's Region, which is home unless that is empty. If it has a replica there, it gets the first of served in
 // which it has none. placeSeeds also returns the Regions that it has chosen.
-func placeSeeds(seeds *seed.File, home string, served []string) (placed *seed.File, chosen []string, err error) {
+func placeSeeds(seeds *seed.File, fallback string, served []string) (placed *seed.File, chosen []string, err error) {
 	if seeds == nil {
 		return nil, nil, nil
 	}
-	candidates := append([]string{cmp.Or(home, served[0])}, served...)
+	candidates := append([]string{cmp.Or(fallback, served[0])}, served...)
 	placed = new(*seeds)
 	placed.Keys = slices.Clone(seeds.Keys)
 	for i := range placed.Keys {

@@ -100,8 +100,8 @@ func (o *programServerFlags) configureServer(
 		if o.identity == nil {
 			return nil
 		}
-		mirrorIAM := server.Prepared // adds to the identity file, so it comes second
-		server.Prepared = func(ctx context.Context, c *operate.Cluster) error {
+		mirrorIAM := server.OnPrepared // adds to the identity file, so it comes second
+		server.OnPrepared = func(ctx context.Context, c *operate.Cluster) error {
 			_, err := c.ReloadIdentity(ctx, o.identity)
 			if err != nil || mirrorIAM == nil {
 				return err
@@ -129,7 +129,7 @@ func (a *app) gatewayForwarding(ctx context.Context, c *operate.Cluster) (http.H
 	if err := f.attach(a, &server, false); err != nil { // starts no process, so f needs no close
 		return nil, err
 	}
-	return server.Gateway.OtherServices, server.Prepared(ctx, c)
+	return server.Gateway.OtherServices, server.OnPrepared(ctx, c)
 }
 
 // forwardBeside provides other AWS services beside a running cluster, whose gateway cannot be changed. It returns

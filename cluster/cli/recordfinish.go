@@ -99,7 +99,7 @@ func (a *app) finishRecording(ctx context.Context, c *client.Client, file string
 		return fmt.Errorf("%w: %w", operate.ErrUsage, errReported)
 	}
 	verdicts := clients.All(h, clients.Options{Search: 30 * time.Second})
-	doubts = append(doubts, recordingDoubts(missing, verdicts)...)
+	doubts = append(doubts, inconclusiveReasons(missing, verdicts)...)
 	if active { // otherwise, a crash may be later than the recording
 		crashes, caveats := checkExits(c, h.Header.Began)
 		verdicts = clients.Join(verdicts, crashes...)
@@ -187,8 +187,8 @@ func reasonsOf(file string, verdicts []clients.Verdict, doubts []string) []strin
 // printOutcome prints why the check does not pass, and then the verdicts. It returns nil if the check has passed.
 func (a *app) printOutcome(file string, verdicts []clients.Verdict, doubts []string) error {
 	reasons := reasonsOf(file, verdicts, doubts)
-	if len(reasons) == 0 && !judgedAny(verdicts) {
-		a.note(nothingJudged)
+	if len(reasons) == 0 && !checkedAny(verdicts) {
+		a.note(nothingChecked)
 		err := a.show(verdicts, clients.Summary(verdicts)) // the checkers' lines would only bury the reason
 		return errors.Join(err, errInconclusive)
 	}

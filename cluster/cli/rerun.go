@@ -13,9 +13,9 @@ import (
 	"github.com/meridian-kms/meridian/internal/shellquote"
 )
 
-// notRepeated lists the flags that a rerun of one seed leaves out besides searchFlags. The output files would replace
-// those of the failure.
-var notRepeated = []string{
+// omittedFromRerun lists the flags that a rerun of one seed leaves out besides searchFlags. The output files would
+// replace those of the failure.
+var omittedFromRerun = []string{
 	"seed", "seeds", "shrink", "record", "report", "junit", "logs", "trace", "trace-from", "trace-to", "trace-key",
 }
 
@@ -26,7 +26,7 @@ func (a *app) newRerun(cmd *cobra.Command, schedule chaos.Schedule, omit ...stri
 	keep := func(f *pflag.Flag, value string) error {
 		name := "--" + f.Name
 		switch {
-		case slices.Contains(slices.Concat(notRepeated, searchFlags, omit), f.Name):
+		case slices.Contains(slices.Concat(omittedFromRerun, searchFlags, omit), f.Name):
 		case f.Name == "schedule" && schedule != nil && !canReadAgain(value):
 			r.Input = printCommand(schedule) + " | "
 			r.Flags = append(r.Flags, name, "/dev/stdin")

@@ -18,7 +18,7 @@ With --rolling, the arguments are Regions (default all). Each node is restarted 
 its Region's nodes are ready, and the leader goes last, so the Region stays available. This needs
 at least three voting nodes.`, true)
 	cmd.Example += "\n  meridian restart us-east-1 --rolling\n  meridian restart --rolling"
-	cmd.Args = between(0, 100)
+	cmd.Args = argsBetween(0, 100)
 	restartNodes := cmd.RunE
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		switch {
@@ -54,5 +54,5 @@ func (a *app) restartRolling(ctx context.Context, args []string) error {
 	if err := c.RollingRestart(ctx, regions...); err != nil {
 		return err
 	}
-	return a.show(regions, lines(regions))
+	return a.show(regions, joinLines(regions))
 }

@@ -56,7 +56,7 @@ ring decrypts only some keys, the restore fails; --partial restores the rest. --
   meridian restore s3://backups/friday/ --keyring /safe --listen-peers home.example.com --host us-east-1/1=a.example.com,us-east-1/2=b.example.com
   meridian restore us.backup --check          # validate the backup without restoring it
   meridian restore s3://backups/meridian/ --check`,
-		Args: between(1, 20),
+		Args: argsBetween(1, 20),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			o.Backups = args
 			run := a.runRestore

@@ -43,7 +43,7 @@ and --identity overwrite them. A reload without FILE keeps them.`,
   meridian share mrk-1234abcd12ab34cd56ef1234567890ab --with arn:aws:iam::444455556666:role/auditor --allow kms:Verify,kms:GetPublicKey
   meridian share alias/orders --end
   meridian share`,
-		Args:              between(0, 1),
+		Args:              argsBetween(0, 1),
 		ValidArgsFunction: byPosition(complete(a.keyNames, noFiles)),
 		RunE: with(a.open, func(ctx context.Context, c *operate.Cluster, args []string) error {
 			if len(args) == 0 {

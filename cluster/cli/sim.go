@@ -58,7 +58,7 @@ Ctrl-C ends the run early, and the exit code then covers the seeds that ran.`,
 		"simulate operator mistakes: force-promote despite a live primary, and fence live Regions")
 	f.BoolVar(&trace, "trace", false, "print every step of one seed's simulation")
 	f.StringVar(&o.Key, "key", "", "with --trace, show only this simulated key: 0 or 1")
-	_ = cmd.RegisterFlagCompletionFunc("key", complete(fixed(), withFiles)) // offers none of the server's keys
+	_ = cmd.RegisterFlagCompletionFunc("key", complete(fixedValues(), withFiles)) // offers none of the server's keys
 	return cmd
 }
 

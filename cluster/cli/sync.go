@@ -36,7 +36,7 @@ func (a *app) syncSubcommand(use, short string) *cobra.Command {
 		Use:               use + " [REGION]",
 		Short:             short,
 		Example:           "  meridian sync " + use + " eu-west-1",
-		Args:              between(0, 1),
+		Args:              argsBetween(0, 1),
 		ValidArgsFunction: a.completeTargets(),
 		RunE: a.withControlPlane(func(ctx context.Context, api *controlapi.Client, args []string) error {
 			request := controlapi.Sync{Region: strings.Join(args, "")}
@@ -54,7 +54,7 @@ func (a *app) printPaused(ctx context.Context, api *controlapi.Client, _ []strin
 	if err != nil {
 		return err
 	}
-	paused := subjects(list, controlapi.KindSyncPaused)
+	paused := faultTargets(list, controlapi.KindSyncPaused)
 	text := "no Region is paused\n"
 	if len(paused) > 0 {
 		text = "paused: " + strings.Join(paused, "\npaused: ") + "\n"

@@ -48,7 +48,7 @@ func (r commandResult) want(t *testing.T, code int, text string) {
 
 // asContainer returns the URL of a proxy for server that reports folder as its data directory, as a
 // container reports a path in its own file system.
-func asContainer(t *testing.T, server, folder string) string {
+func asContainer(t *testing.T, server, dir string) string {
 	t.Helper()
 	u, err := url.Parse(server)
 	if err != nil {
@@ -61,7 +61,7 @@ func asContainer(t *testing.T, server, folder string) string {
 		if err != nil {
 			t.Error(err)
 		}
-		o.Folder = folder
+		o.Folder = dir
 		json.NewEncoder(w).Encode(o)
 	})
 	proxy := httptest.NewServer(mux)

@@ -22,7 +22,7 @@ quota gets ThrottlingException. Without an argument, shows the quotas.`,
 		Example: `  meridian throttle aws
   meridian throttle quotas.yaml
   meridian throttle off`,
-		Args: between(0, 1),
+		Args: argsBetween(0, 1),
 		RunE: a.withControlPlane(func(ctx context.Context, api *controlapi.Client, args []string) error {
 			if len(args) == 1 {
 				if err := setThrottle(ctx, api, args[0]); err != nil {

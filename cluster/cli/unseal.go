@@ -25,7 +25,7 @@ the disk, a command line or the network. To unseal a node on another machine, ru
 there with the same --data as ` + "`meridian join`" + `.`,
 		Example: `  meridian unseal
   meridian unseal us-east-1/2`,
-		Args:              between(0, 1),
+		Args:              argsBetween(0, 1),
 		ValidArgsFunction: a.completeTargets(),
 		RunE: with(a.openPartial, func(ctx context.Context, from *client.Client, args []string) error {
 			return a.runUnseal(ctx, from, args)

@@ -101,10 +101,10 @@ func describeFlagType(name string) string {
 }
 
 // exactly returns a validator that requires n positional arguments.
-func exactly(n int) cobra.PositionalArgs { return between(n, n) }
+func exactly(n int) cobra.PositionalArgs { return argsBetween(n, n) }
 
-// between returns a validator that requires least to most positional arguments.
-func between(least, most int) cobra.PositionalArgs {
+// argsBetween returns a validator that requires least to most positional arguments.
+func argsBetween(least, most int) cobra.PositionalArgs {
 	return func(cmd *cobra.Command, args []string) error {
 		switch {
 		case len(args) > most && cmd.HasAvailableSubCommands():

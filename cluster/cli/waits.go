@@ -109,7 +109,7 @@ func (a *app) newWaitWatcher(wait waitcause.Wait, found func() *target) *waitWat
 // quietStatus fetches the target's status, and discards any warnings.
 func (t *target) quietStatus(ctx context.Context) (view.Status, error) {
 	if t.remote != nil {
-		return quiet(*t.remote).Inspector().Status(ctx)
+		return withoutWarnings(*t.remote).Inspector().Status(ctx)
 	}
 	c, err := client.Open(t.dir, discardNote)
 	if err != nil {
@@ -121,14 +121,14 @@ func (t *target) quietStatus(ctx context.Context) (view.Status, error) {
 // faultHistory returns the faults that were active at since or later. It sends no request to a local cluster.
 func (t *target) faultHistory(ctx context.Context, since time.Time) (faultlog.History, error) {
 	if t.remote != nil {
-		return quiet(*t.remote).FaultHistory(ctx, since)
+		return withoutWarnings(*t.remote).FaultHistory(ctx, since)
 	}
 	h, err := faultlog.Open(layout.Dir(t.dir), discardNote).Read()
 	return h.Since(since), err
 }
 
-// quiet returns a copy of api that discards the server's warnings.
-func quiet(api controlapi.Client) *controlapi.Client {
+// withoutWarnings returns a copy of api that discards the server's warnings.
+func withoutWarnings(api controlapi.Client) *controlapi.Client {
 	api.Note = discardNote
 	return &api
 }

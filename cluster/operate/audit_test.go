@@ -47,16 +47,16 @@ func TestAuditLogSurvivesNodeRemoval(t *testing.T) {
 		must(t, second(c.Replace(ctx, east+"/2", true)))
 		call("2", "3")
 		time.Sleep(time.Minute) // wait for the periodic audit log flush
-		told := map[string]int{}
+		reported := map[string]int{}
 		must(t, c.Client().Audit(ctx, client.AuditQuery{}, func(r *audit.Record) error {
-			told[r.Event.Meridian.Node]++
+			reported[r.Event.Meridian.Node]++
 			return nil
 		}))
-		if !maps.Equal(told, want) {
-			t.Errorf("calls by node: %v, want %v", told, want)
+		if !maps.Equal(reported, want) {
+			t.Errorf("calls by node: %v, want %v", reported, want)
 		}
-		if folders, err := os.ReadDir(c.Dir.KeptAudit(east)); err != nil || len(folders) != 3 {
-			t.Errorf("kept: %v, %v", folders, err)
+		if dirs, err := os.ReadDir(c.Dir.KeptAudit(east)); err != nil || len(dirs) != 3 {
+			t.Errorf("kept: %v, %v", dirs, err)
 		}
 	})
 }
@@ -163,7 +163,7 @@ func wantVerification(t *testing.T, c *bubbletest.Cluster, ok bool, want string)
 func TestVerifyChecksDownloadedLogOfFormerRemoteNode(t *testing.T) {
 	sizetest.Slow(t)
 	const node = east + "/2"
-	withMachines(t, []string{east, west}, 1, func(t *testing.T, c *bubbletest.Cluster, _ ...*bubbletest.Guest) {
+	withMachines(t, []string{east, west}, 1, func(t *testing.T, c *bubbletest.Cluster, _ ...*bubbletest.Remote) {
 		reload(t, c)
 		ctx := t.Context()
 		serveRequests := func() {

@@ -77,7 +77,7 @@ type BackupOptions struct {
 //
 // If the directory that a backup depends on cannot take the key ring, and o does not name it, the backup is
 // sealed. If there is no such directory, and the key ring was not exported either, BackupWith writes nothing.
-func (c *Cluster) BackupWith(ctx context.Context, o BackupOptions) (made []BackupInfo, err error) {
+func (c *Cluster) BackupWith(ctx context.Context, o BackupOptions) (infos []BackupInfo, err error) {
 	regions := c.snapshot().Names()
 	if o.Region != "" {
 		if _, err := c.Client().Region(o.Region); err != nil {
@@ -99,14 +99,14 @@ func (c *Cluster) BackupWith(ctx context.Context, o BackupOptions) (made []Backu
 	for _, region := range regions {
 		info, err := c.backUpRegion(ctx, region, o)
 		if info.File != "" {
-			made = append(made, backupInfo(info))
+			infos = append(infos, backupInfo(info))
 		}
 		errs = append(errs, asUsage(err))
 		if ctx.Err() != nil {
 			break
 		}
 	}
-	return made, errors.Join(errs...)
+	return infos, errors.Join(errs...)
 }
 
 // regionsWithoutRing returns those of the Regions in file whose backups nothing would restore.
@@ -200,7 +200,7 @@ type PrunedFile struct {
 // pass a trial restore.
 func (c *Cluster) PruneBackups(ctx context.Context, all bool, confirm func([]PrunedFile) (bool, error)) error {
 	var plans []*backup.PrunePlan
-	var refusal error
+	var blocker error
 	files := []PrunedFile{}
 	for _, region := range c.snapshot().Names() {
 		m, err := c.backups(region)
@@ -211,7 +211,7 @@ func (c *Cluster) PruneBackups(ctx context.Context, all bool, confirm func([]Pru
 		if err != nil {
 			return asUsage(err)
 		}
-		refusal = cmp.Or(refusal, plan.Refusal)
+		blocker = cmp.Or(blocker, plan.Blocker)
 		plans = append(plans, plan)
 		for _, loss := range plan.Losses {
 			files = append(files, PrunedFile(loss))
@@ -222,12 +222,12 @@ func (c *Cluster) PruneBackups(ctx context.Context, all bool, confirm func([]Pru
 	case err != nil:
 		return err
 	case !confirmed:
-		if refusal != nil {
-			c.Note("warning: these changes would be rejected: %v", refusal)
+		if blocker != nil {
+			c.Note("warning: these changes would be rejected: %v", blocker)
 		}
 		return nil
-	case refusal != nil:
-		return asUsage(refusal)
+	case blocker != nil:
+		return asUsage(blocker)
 	}
 	for _, plan := range plans {
 		if err := plan.Apply(ctx); err != nil {

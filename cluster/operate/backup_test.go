@@ -48,17 +48,17 @@ func TestBackupAndRestore(t *testing.T) {
 			dir = filepath.Join(t.TempDir(), "new")
 			o.Nodes, o.Port = 1, operate.DefaultPort
 			_, result, err = operate.Restore(ctx, dir, o, process.Program{Network: memnet.New().Host()}, t.Logf)
-			if _, there := os.Stat(dir); (there == nil) != (err == nil) {
-				t.Errorf("the folder of the new cluster: %v, and the restoration: %v", there, err)
+			if _, statErr := os.Stat(dir); (statErr == nil) != (err == nil) {
+				t.Errorf("the folder of the new cluster: %v, and the restoration: %v", statErr, err)
 			}
 			return dir, result, err
 		}
-		refuses := func(text string, o operate.RestoreOptions) {
+		rejects := func(text string, o operate.RestoreOptions) {
 			t.Helper()
 			_, _, err := restore(o)
 			wantError(t, err, nil, text)
 		}
-		eastFile, spoilt, rings := filepath.Join(files, east), filepath.Join(files, "spoilt"), []string{safe}
+		eastFile, corrupted, rings := filepath.Join(files, east), filepath.Join(files, "spoilt"), []string{safe}
 		b, err := os.ReadFile(eastFile)
 		must(t, err)
 		for text, bytes := range map[string][]byte{
@@ -68,15 +68,15 @@ func TestBackupAndRestore(t *testing.T) {
 			"is damaged, or no backup":          nil,
 			"the snapshot has format 99, this program reads up to 4: written by a newer version of meridian: restore it with the version": slices.Concat(b[:8], []byte{99}, b[9:]),
 		} {
-			must(t, os.WriteFile(spoilt, bytes, 0o600))
-			refuses(text, operate.RestoreOptions{Backups: []string{spoilt}, Keys: rings})
+			must(t, os.WriteFile(corrupted, bytes, 0o600))
+			rejects(text, operate.RestoreOptions{Backups: []string{corrupted}, Keys: rings})
 		}
-		refuses("both backups of "+east, operate.RestoreOptions{Backups: []string{eastFile, eastFile}, Keys: rings})
-		refuses("the event log ends with record", operate.RestoreOptions{Backups: []string{eastFile}, Keys: rings, Until: []string{east + "=999999"}})
-		refuses("no Region has a log record at or before that time", operate.RestoreOptions{Backups: []string{eastFile}, Keys: rings, Until: []string{"1999-01-01T00:00:00Z"}})
-		refuses("neither a time", operate.RestoreOptions{Backups: []string{eastFile}, Keys: rings, Until: []string{"yesterday"}})
-		refuses("a backup does not hold it", operate.RestoreOptions{Backups: []string{eastFile}})
-		refuses("is the key ring of "+west, operate.RestoreOptions{Backups: []string{eastFile}, Keys: []string{filepath.Join(safe, west)}})
+		rejects("both backups of "+east, operate.RestoreOptions{Backups: []string{eastFile, eastFile}, Keys: rings})
+		rejects("the event log ends with record", operate.RestoreOptions{Backups: []string{eastFile}, Keys: rings, Until: []string{east + "=999999"}})
+		rejects("no Region has a log record at or before that time", operate.RestoreOptions{Backups: []string{eastFile}, Keys: rings, Until: []string{"1999-01-01T00:00:00Z"}})
+		rejects("neither a time", operate.RestoreOptions{Backups: []string{eastFile}, Keys: rings, Until: []string{"yesterday"}})
+		rejects("a backup does not hold it", operate.RestoreOptions{Backups: []string{eastFile}})
+		rejects("is the key ring of "+west, operate.RestoreOptions{Backups: []string{eastFile}, Keys: []string{filepath.Join(safe, west)}})
 
 		// Restore both Regions and check that they replicate to each other.
 		dir, result, err := restore(operate.RestoreOptions{Backups: []string{eastFile, filepath.Join(files, west)}, Keys: rings})
@@ -139,9 +139,9 @@ func TestBackUpAllRegionsWithoutSchedule(t *testing.T) {
 
 		blob := c.KMS(west).Seal(c.KMS(west).Make(false), "kept")
 		must(t, os.Rename(rings, rings+".safe"))
-		made, err := c.BackupWith(ctx, operate.BackupOptions{To: backups})
-		if must(t, err); len(made) != 2 || !made[0].Sealed || !made[1].Sealed {
-			t.Errorf("made %+v, want two sealed backups", made)
+		infos, err := c.BackupWith(ctx, operate.BackupOptions{To: backups})
+		if must(t, err); len(infos) != 2 || !infos[0].Sealed || !infos[1].Sealed {
+			t.Errorf("made %+v, want two sealed backups", infos)
 		}
 		wantWarning("are missing: mount its disk")
 		restored, _ := restoreElsewhere(t, rings+".safe", backups)

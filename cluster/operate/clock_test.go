@@ -82,10 +82,10 @@ func TestNextOffset(t *testing.T) {
 
 // TestPendingWork checks that AdvanceClock waits only for work that can make progress.
 func TestPendingWork(t *testing.T) {
-	owes := func(from, to string, up bool) relay.Lag {
+	pending := func(from, to string, up bool) relay.Lag {
 		return relay.Lag{From: from, To: to, LinkUp: up, PendingKeys: 2}
 	}
-	at := func(name string, overdue bool, away error, lags ...relay.Lag) *regionClock {
+	at := func(name string, overdue bool, unreachable error, lags ...relay.Lag) *regionClock {
 		report := &relay.Backlog{PendingAll: true, Links: append(lags, relay.Lag{To: "sa-east-1"})}
 		if overdue {
 			report.Pending = append(report.Pending, relay.PendingKey{})
@@ -95,10 +95,10 @@ func TestPendingWork(t *testing.T) {
 				report.Pending = append(report.Pending, relay.PendingKey{To: l.To, Idle: i < l.DelayedKeys})
 			}
 		}
-		return &regionClock{region: &layout.Region{Name: name}, err: away, report: report}
+		return &regionClock{region: &layout.Region{Name: name}, err: unreachable, report: report}
 	}
 	delayed := relay.Lag{To: "eu-west-1", LinkUp: true, PendingKeys: 1, DelayedKeys: 1}
-	away := errors.New("no leader")
+	unreachable := errors.New("no leader")
 	for _, tc := range []struct {
 		name   string
 		places []*regionClock
@@ -108,12 +108,12 @@ func TestPendingWork(t *testing.T) {
 		{"no report", []*regionClock{{region: &layout.Region{Name: "us-east-1"}}}, "us-east-1 has not reported"},
 		{"a delayed update", []*regionClock{at("us-east-1", false, nil, delayed)}, ""},
 		{"due work", []*regionClock{at("us-east-1", true, nil)}, "us-east-1 has overdue scheduled work"},
-		{"a link that is up", []*regionClock{at("us-east-1", false, nil, owes("us-east-1", "eu-west-1", true))}, "us-east-1 has 2 keys waiting to replicate to eu-west-1"},
-		{"a link that is down", []*regionClock{at("us-east-1", false, nil, owes("us-east-1", "eu-west-1", false))}, ""},
-		{"pending updates from an unreachable Region", []*regionClock{at("us-east-1", true, away, owes("us-east-1", "eu-west-1", true))}, ""},
+		{"a link that is up", []*regionClock{at("us-east-1", false, nil, pending("us-east-1", "eu-west-1", true))}, "us-east-1 has 2 keys waiting to replicate to eu-west-1"},
+		{"a link that is down", []*regionClock{at("us-east-1", false, nil, pending("us-east-1", "eu-west-1", false))}, ""},
+		{"pending updates from an unreachable Region", []*regionClock{at("us-east-1", true, unreachable, pending("us-east-1", "eu-west-1", true))}, ""},
 		{
 			"pending updates to an unreachable Region",
-			[]*regionClock{at("us-east-1", false, nil, owes("us-east-1", "eu-west-1", true)), at("eu-west-1", false, away)},
+			[]*regionClock{at("us-east-1", false, nil, pending("us-east-1", "eu-west-1", true)), at("eu-west-1", false, unreachable)},
 			"",
 		},
 	} {
@@ -121,7 +121,7 @@ func TestPendingWork(t *testing.T) {
 			t.Errorf("%s: %q, want %q", tc.name, got, tc.want)
 		}
 	}
-	starting := &clockStepper{regions: []*regionClock{at("us-east-1", false, nil, owes("us-east-1", "eu-west-1", false))}}
+	starting := &clockStepper{regions: []*regionClock{at("us-east-1", false, nil, pending("us-east-1", "eu-west-1", false))}}
 	if describePending(starting.round()) == "" {
 		t.Error("a link that is still starting up was not waited for")
 	}

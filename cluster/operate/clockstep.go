@@ -99,7 +99,7 @@ func (c *Cluster) AdvanceClock(ctx context.Context, d time.Duration, show func(v
 		}
 		// Move all clocks close to this offset first, so that no Region receives an event with a
 		// timestamp ahead of its own clock.
-		s.each(ctx, approach(offsetMillis, targetMillis))
+		s.each(ctx, advanceUntilDue(offsetMillis, targetMillis))
 		s.each(ctx, advanceTo(offsetMillis, targetMillis))
 		awaitIdle()
 		for _, event := range s.dueEvents(ctx) {
@@ -326,9 +326,9 @@ func advanceTo(offset, target int64) leaderOp {
 	}
 }
 
-// approach returns an operation that advances a Region's clock toward offset, but stops one second
+// advanceUntilDue returns an operation that advances a Region's clock toward offset, but stops one second
 // before its next scheduled work.
-func approach(offset, target int64) leaderOp {
+func advanceUntilDue(offset, target int64) leaderOp {
 	return func(ctx context.Context, rc *regionClock) error {
 		near := offset
 		if due, ok := dueOffset(rc.clock); ok && due <= offset {
@@ -352,7 +352,7 @@ func (s *clockStepper) awaitIdle(ctx context.Context) (pending string) {
 	poll := func(ctx context.Context, _ converge.Round) (converge.Round, bool, error) {
 		s.each(ctx, readReport)
 		round := s.round()
-		if now := updatesOf(round); len(now) == 0 || !maps.Equal(now, updates) || !s.anyCutOff() {
+		if now := updatesOf(round); len(now) == 0 || !maps.Equal(now, updates) || !s.anyDisconnected() {
 			updates, changed = now, time.Now()
 		}
 		if time.Since(changed) >= stepTimeout {
@@ -377,8 +377,8 @@ func (s *clockStepper) awaitIdle(ctx context.Context) (pending string) {
 	}
 }
 
-// anyCutOff reports whether a Region is unreachable, or has reported a link as down.
-func (s *clockStepper) anyCutOff() bool {
+// anyDisconnected reports whether a Region is unreachable, or has reported a link as down.
+func (s *clockStepper) anyDisconnected() bool {
 	isDown := func(l relay.Lag) bool { return !l.LinkUp }
 	return slices.ContainsFunc(s.regions, func(rc *regionClock) bool {
 		return rc.err != nil || (rc.report != nil && slices.ContainsFunc(rc.report.Links, isDown))

@@ -141,7 +141,7 @@ func eventually(t *testing.T, what string, cond func() bool) {
 	})
 }
 
-func lives(pid int) bool {
+func isAlive(pid int) bool {
 	_, ok := process.Inspect(pid)
 	return ok
 }
@@ -184,7 +184,7 @@ func TestClusterLifecycle(t *testing.T) {
 		t.Error("nothing ran")
 	}
 	for _, pid := range append(pids(first), first.GatewayPID, first.SupervisorPID) {
-		if lives(pid) {
+		if isAlive(pid) {
 			t.Errorf("process %d is left", pid)
 		}
 	}
@@ -318,7 +318,7 @@ func TestStartupCrashIsReported(t *testing.T) {
 
 func TestAwaitReadyNamesUnresponsiveNode(t *testing.T) {
 	c := prepare(t, options(t))
-	must(t, os.WriteFile(filepath.Join(string(c.Dir.Node(east+"/2")), clustertest.Deaf), nil, 0o644))
+	must(t, os.WriteFile(filepath.Join(string(c.Dir.Node(east+"/2")), clustertest.NeverReady), nil, 0o644))
 	must(t, c.Detach(t.Context()))
 	eventually(t, "all others are ready, and this one is named", func() bool {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
@@ -361,7 +361,7 @@ func TestUnrelatedProcessIsNotSignaled(t *testing.T) {
 	if n := nodeOf(t, status(t, c), name); n.State != view.Running {
 		t.Errorf("down of a copy hit the original: %+v", n)
 	}
-	if !lives(other.Process.Pid) {
+	if !isAlive(other.Process.Pid) {
 		t.Error("an unrelated process was killed")
 	}
 }

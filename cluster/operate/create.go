@@ -68,7 +68,7 @@ type Options struct {
 	// StaleReads overwrites the stored stale read settings. A zero value clears them, unless the
 	// cluster is running.
 	StaleReads layout.StaleReads
-	Fleeting   bool // ephemeral: a new cluster stops with this process
+	Ephemeral  bool // a new cluster stops with this process
 	// Exclusive takes the directory for a single-process cluster: Prepare fails if the cluster is
 	// running, and otherwise registers this process as its supervisor.
 	Exclusive bool
@@ -240,11 +240,11 @@ func plan(o Options) (*layout.Cluster, error) {
 		Host:          DefaultHost,
 		Port:          o.Port,
 		Consistency:   o.Consistency,
-		Fixed:         o.Fixed,                // deterministic clock and IDs
-		Ephemeral:     o.Fleeting,             // the cluster ends with this process
-		Level:         keyengine.FeatureLevel, // the newest version of the stored and wire formats
+		Fixed:         o.Fixed,
+		Ephemeral:     o.Ephemeral,
+		Level:         keyengine.FeatureLevel,
 		StaleReads:    o.StaleReads,
-		DropInAccount: o.DropInAccount, // the account of unknown access keys, if they are accepted
+		DropInAccount: o.DropInAccount,
 	}
 	// Each apply function validates a group of options and stores it in c. Decisions are those for authorization,
 	// and Schedule those for backups.
@@ -358,7 +358,7 @@ func planRegions(f *layout.Cluster, names []string, hosts map[string]string, onD
 		}
 		r := planRegion(f, name, freePort(f), nodes, hosts)
 		r.OnDemand = onDemand
-		succeedOmitted(f, &r)
+		replaceOmitted(f, &r)
 		f.Regions = append(f.Regions, r)
 	}
 	if err := f.Validate(); err != nil {

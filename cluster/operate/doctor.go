@@ -31,7 +31,7 @@ const (
 type Finding struct {
 	Grade string `json:"grade"`
 	About string `json:"about"`
-	Says  string `json:"says"`
+	Text  string `json:"says"`
 }
 
 // Diagnose checks for common setup problems and changes nothing. dir need not hold a cluster. env
@@ -113,7 +113,7 @@ func (c *Cluster) processFindings(ctx context.Context, portsFree bool) (findings
 	if !c.anyRunning() {
 		if c.Dir.DiskFull() {
 			full := view.DiskFull()
-			findings = append(findings, Finding{Bad, full.About, full.Says})
+			findings = append(findings, Finding{Bad, full.About, full.Problem})
 		}
 		if failure := startfail.Read(c.Dir); failure.Count >= startfail.Persistent {
 			status := view.Status{FailedProcess: failure.Process, StartError: failure.Cause}
@@ -156,7 +156,7 @@ func statusFindings(status *view.Status) (f []Finding) {
 	}
 	for _, a := range status.Advice() {
 		grade := Warning
-		if a.Stops {
+		if a.BlocksWrites {
 			grade = Bad
 		}
 		f = append(f, Finding{grade, a.About, a.Detail("meridian")})

@@ -20,7 +20,7 @@ func (c *Cluster) pushRecorded(ctx context.Context, push func(context.Context, [
 	running := c.running()
 	for _, name := range c.snapshot().LocalNodes() {
 		if !slices.Contains(running, name) && c.node(name).Alive() {
-			c.markMissed(name)
+			c.markMissedFaults(name)
 		}
 	}
 	return push(ctx, running)

@@ -55,12 +55,12 @@ func TestFaultsReachEveryLiveNode(t *testing.T) {
 	up(t, c)
 	must(t, c.Pause(t.Context(), east+"/1"))
 	must(t, c.Kill(t.Context(), west+"/2"))
-	cut := fault.Rule{Kind: fault.Partition, A: east, B: west}
-	must(t, c.AddFaults(t.Context(), cut))
+	partition := fault.Rule{Kind: fault.Partition, A: east, B: west}
+	must(t, c.AddFaults(t.Context(), partition))
 	must(t, c.AddFaults(t.Context(), fault.Rule{Kind: fault.Drop, A: east + "/1", B: west, P: 0.5}))
 
 	rules, err := c.Client().Faults()
-	if must(t, err); len(rules) != 2 || rules[0] != cut {
+	if must(t, err); len(rules) != 2 || rules[0] != partition {
 		t.Errorf("rules are %v", rules)
 	}
 	lags, silent := c.Client().Lag(t.Context())

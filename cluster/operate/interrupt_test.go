@@ -120,7 +120,7 @@ func interruptAt(t *testing.T, c *bubbletest.Cluster, step int, killed bool, do 
 
 // withMachines runs a test on a cluster in which each Region has one local node and one node on
 // each remote machine.
-func withMachines(t *testing.T, regions []string, machines int, test func(*testing.T, *bubbletest.Cluster, ...*bubbletest.Guest)) {
+func withMachines(t *testing.T, regions []string, machines int, test func(*testing.T, *bubbletest.Cluster, ...*bubbletest.Remote)) {
 	token := trust.NewToken("10.0.0.1:5566")
 	t.Setenv(operate.TokenVariable, token.String())
 	synctest.Test(t, func(t *testing.T) {
@@ -134,10 +134,10 @@ func withMachines(t *testing.T, regions []string, machines int, test func(*testi
 			g.Wait()
 		}
 		withLoop(t, supervise, func() {
-			var guests []*bubbletest.Guest
+			var remotes []*bubbletest.Remote
 			for n := range machines {
-				guests = append(guests, c.Guest(fmt.Sprint("10.0.0.", n+2), token))
-				defer guests[n].Off()
+				remotes = append(remotes, c.StartRemote(fmt.Sprint("10.0.0.", n+2), token))
+				defer remotes[n].Off()
 			}
 			kmstest.Eventually(t, "all machines have joined", func() error {
 				s, err := c.Client().Status(t.Context())
@@ -148,7 +148,7 @@ func withMachines(t *testing.T, regions []string, machines int, test func(*testi
 				}
 				return err
 			})
-			test(t, c, guests...)
+			test(t, c, remotes...)
 		})
 	})
 }

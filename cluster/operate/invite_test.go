@@ -51,7 +51,7 @@ func TestTokenAdmitsOneNode(t *testing.T) {
 	join := func(token trust.Token) (string, error) {
 		dir := filepath.Join(t.TempDir(), "away")
 		_, _, err := membership.Join(t.Context(), dir, token, membership.JoinRequest{})
-		if _, there := os.Stat(dir); err != nil && there == nil {
+		if _, statErr := os.Stat(dir); err != nil && statErr == nil {
 			t.Errorf("something is left in %s", dir)
 		}
 		return dir, err

@@ -46,7 +46,7 @@ func TestFlappingKeyStore(t *testing.T) {
 		testkit.AwaitConnected(us, store)
 		external, ordinary := testkit.CreateExternalKey(us, store, "key-1"), us.Make(false)
 		var mu sync.Mutex
-		blobs, refused, others := map[string][]byte{}, 0, 0
+		blobs, rejected, others := map[string][]byte{}, 0, 0
 		over := make(chan struct{})
 		var callers sync.WaitGroup
 		for i := range 4 {
@@ -67,7 +67,7 @@ func TestFlappingKeyStore(t *testing.T) {
 					case err == nil:
 						blobs[text] = out.CiphertextBlob
 					case kmstest.Code(err) == "KMSInvalidStateException":
-						refused++
+						rejected++
 					default:
 						t.Errorf("a key whose proxy fails: %v", err)
 					}
@@ -79,7 +79,7 @@ func TestFlappingKeyStore(t *testing.T) {
 		counts := func() [3]int {
 			mu.Lock()
 			defer mu.Unlock()
-			return [3]int{len(blobs), refused, others}
+			return [3]int{len(blobs), rejected, others}
 		}
 		for what, fault := range map[string]func(*xksproxy.Settings){
 			"hangs":      func(s *xksproxy.Settings) { s.DelayMillis = 60_000 },
@@ -87,15 +87,15 @@ func TestFlappingKeyStore(t *testing.T) {
 			"throttles":  func(s *xksproxy.Settings) { s.Fault = "ThrottlingException" },
 			"is foreign": func(s *xksproxy.Settings) { s.Fault = xksproxy.Foreign },
 		} {
-			well := counts()
+			healthy := counts()
 			time.Sleep(20 * time.Second)
-			ill := counts()
+			duringFault := counts()
 			change(fault)
 			time.Sleep(20 * time.Second)
 			now := counts()
 			change(func(s *xksproxy.Settings) { s.Fault, s.DelayMillis = "", 0 })
-			if ill[0]-well[0] < 50 || now[1]-ill[1] < 50 || now[2]-ill[2] < 50 {
-				t.Errorf("a proxy that %s: encrypted, refused and in all %v before, %v until then, %v in the end", what, well, ill, now)
+			if duringFault[0]-healthy[0] < 50 || now[1]-duringFault[1] < 50 || now[2]-duringFault[2] < 50 {
+				t.Errorf("a proxy that %s: encrypted, refused and in all %v before, %v until then, %v in the end", what, healthy, duringFault, now)
 			}
 		}
 		time.Sleep(20 * time.Second)
@@ -104,7 +104,7 @@ func TestFlappingKeyStore(t *testing.T) {
 		for text, blob := range blobs {
 			us.Opens(blob, text)
 		}
-		t.Logf("%d calls encrypted and %d were refused, of %d", len(blobs), refused, others)
+		t.Logf("%d calls encrypted and %d were refused, of %d", len(blobs), rejected, others)
 	})
 }
 
@@ -134,10 +134,10 @@ func TestKeysStayInHSMs(t *testing.T) {
 	sizetest.Slow(t)
 	withCluster(t, []string{east}, func(t *testing.T, c *bubbletest.Cluster) {
 		ctx, us, password := t.Context(), c.KMS(east), "a password of kmsuser"
-		made, err := hsm.Create(c.Dir.HSMs(), east, "", password, 2)
+		created, err := hsm.Create(c.Dir.HSMs(), east, "", password, 2)
 		must(t, err)
 		out, err := us.CreateCustomKeyStore(ctx, &kms.CreateCustomKeyStoreInput{
-			CustomKeyStoreName: &made.ID, CloudHsmClusterId: &made.ID, KeyStorePassword: &password, TrustAnchorCertificate: &made.TrustAnchor,
+			CustomKeyStoreName: &created.ID, CloudHsmClusterId: &created.ID, KeyStorePassword: &password, TrustAnchorCertificate: &created.TrustAnchor,
 		})
 		must(t, err)
 		testkit.ConnectStore(us, *out.CustomKeyStoreId)
@@ -159,7 +159,7 @@ func TestKeysStayInHSMs(t *testing.T) {
 		}
 		everywhere("with its HSMs", true)
 		for _, down := range []bool{true, false} {
-			must(t, hsm.Change(c.Dir.HSMs(), made.ID, func(all *hsm.Cluster) error {
+			must(t, hsm.Change(c.Dir.HSMs(), created.ID, func(all *hsm.Cluster) error {
 				for i := range all.HSMs {
 					all.HSMs[i].Down = down
 				}

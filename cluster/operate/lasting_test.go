@@ -51,9 +51,9 @@ func (k lastingKind) run(t *testing.T, test func(*testing.T, *faultyRegion)) {
 	}
 }
 
-// oneWayCuts returns every set of one-way cuts among three nodes that satisfies keep, followed by the steps in then.
+// oneWayPartitions returns every set of them among three nodes that satisfies keep, followed by the steps in then.
 // The sets with the most cuts come first. keep learns whether two given nodes still connect to each other both ways.
-func oneWayCuts(keep func(connected func(a, b string) bool) bool, then string) (cases []string) {
+func oneWayPartitions(keep func(connected func(a, b string) bool) bool, then string) (cases []string) {
 	links := []string{"A B", "B A", "L A", "L B", "A L", "B L"}
 	for set := range 1 << len(links) {
 		var steps strings.Builder
@@ -62,12 +62,12 @@ func oneWayCuts(keep func(connected func(a, b string) bool) bool, then string) (
 				fmt.Fprintf(&steps, "oneway %s; ", link)
 			}
 		}
-		cuts := steps.String()
+		partitions := steps.String()
 		connected := func(a, b string) bool {
-			return !strings.Contains(cuts, a+" "+b) && !strings.Contains(cuts, b+" "+a)
+			return !strings.Contains(partitions, a+" "+b) && !strings.Contains(partitions, b+" "+a)
 		}
 		if keep(connected) {
-			cases = append(cases, cuts+then)
+			cases = append(cases, partitions+then)
 		}
 	}
 	slices.SortStableFunc(cases, func(a, b string) int { return cmp.Compare(len(b), len(a)) })
@@ -85,11 +85,11 @@ func followerPair(connected func(a, b string) bool) bool { return connected("A",
 const twoUnreachable = "oneway B L; oneway C L; oneway D L; oneway B A; oneway C A; oneway D A; "
 
 var healthyMajorities = []lastingKind{
-	{name: "cuts", nodes: 3, terms: 6, cases: oneWayCuts(anyPair, "")},
-	{name: "cuts and election", nodes: 3, terms: 12, cases: oneWayCuts(anyPair, "wait 2s; restart L")},
+	{name: "cuts", nodes: 3, terms: 6, cases: oneWayPartitions(anyPair, "")},
+	{name: "cuts and election", nodes: 3, terms: 12, cases: oneWayPartitions(anyPair, "wait 2s; restart L")},
 	{name: "cuts and hidden leader", nodes: 3, terms: 6, cases: slices.Concat(
 		[]string{"oneway * L; hide L"},
-		oneWayCuts(followerPair, "hide L"),
+		oneWayPartitions(followerPair, "hide L"),
 	)},
 	{name: "leader that serves", nodes: 3, terms: 0, cases: []string{
 		"oneway * L",
@@ -229,8 +229,8 @@ func TestLastingFaultsWithoutHealthyMajority(t *testing.T) {
 		{name: "no possible successor", nodes: 2, terms: 0, cases: []string{"oneway A L; hide L"}},
 		{name: "three nodes", nodes: 3, terms: 14, cases: slices.Concat(
 			[]string{"oneway A B; kill L"},
-			oneWayCuts(noPair, ""),
-			oneWayCuts(noPair, "wait 2s; restart L"),
+			oneWayPartitions(noPair, ""),
+			oneWayPartitions(noPair, "wait 2s; restart L"),
 		)},
 	} {
 		k.run(t, func(*testing.T, *faultyRegion) { time.Sleep(time.Minute) })

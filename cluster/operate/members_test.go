@@ -58,11 +58,11 @@ func raftMembers(t *testing.T, c *bubbletest.Cluster) []adminapi.Member {
 // interrupts an addition halfway.
 func cancelAtNonvoter(t *testing.T, c *bubbletest.Cluster) context.Context {
 	ctx, cancel := context.WithCancel(t.Context())
-	asked, region := c.Client(), c.File.Regions[0]
+	observer, region := c.Client(), c.File.Regions[0]
 	go func() {
 		defer cancel()
 		for waits := false; !waits; time.Sleep(10 * time.Millisecond) {
-			if leader, err := asked.Leader(ctx, &region); err == nil {
+			if leader, err := observer.Leader(ctx, &region); err == nil {
 				list, _ := leader.Members(ctx)
 				waits = slices.ContainsFunc(list, func(m adminapi.Member) bool { return !m.Voter })
 			}

@@ -233,8 +233,8 @@ func (c *Cluster) spawn(name string) (*exec.Cmd, error) {
 // launch starts a node that may outlive the caller, and reaps the process in the background. In
 // single-process mode it delegates to the node runner.
 func (c *Cluster) launch(ctx context.Context, name string) error {
-	if keeper := c.Program.Keeper; keeper != nil {
-		return keeper.StartNode(ctx, name)
+	if runner := c.Program.Keeper; runner != nil {
+		return runner.StartNode(ctx, name)
 	}
 	cmd, err := c.spawn(name)
 	if cmd != nil {

@@ -21,9 +21,9 @@ func rememberOmitted(restored, original *layout.Cluster) {
 	}
 }
 
-// succeedOmitted makes the new Region r the successor of the omitted Region of that name, if c has one. As after
+// replaceOmitted makes the new Region r the successor of the omitted Region of that name, if c has one. As after
 // `recover-region --empty`, the old signatures stay valid, and a new life tells r that it has lost its log.
-func succeedOmitted(c *layout.Cluster, r *layout.Region) {
+func replaceOmitted(c *layout.Cluster, r *layout.Region) {
 	former, ok := c.Omitted[r.Name]
 	if !ok {
 		return

@@ -22,7 +22,7 @@ func (c *Cluster) StartOnDemand(ctx context.Context, names ...string) error {
 		return err
 	}
 	// The existing Regions must learn of a new Region before it can replicate to them.
-	if inProcessNodes := c.Program.Near; inProcessNodes != nil {
+	if inProcessNodes := c.Program.LocalNodes; inProcessNodes != nil {
 		inProcessNodes.SetLayout(c.snapshot())
 	} else {
 		c.pushLayout(ctx)

@@ -101,7 +101,7 @@ func TestElectionsDuringStalls(t *testing.T) {
 			}
 			s := status(t, c.Cluster.Cluster)
 			elections := s.Regions[0].Term - before
-			advised := slices.ContainsFunc(s.Diagnosis, func(a view.Advice) bool { return strings.Contains(a.Says, tc.advice) })
+			advised := slices.ContainsFunc(s.Diagnosis, func(a view.Advice) bool { return strings.Contains(a.Problem, tc.advice) })
 			if storm := tc.advice != ""; (elections > 0) != storm || advised != storm {
 				t.Errorf("%+v: %d elections, and the advice %v", tc, elections, s.Diagnosis)
 			}
@@ -344,8 +344,8 @@ func (e *evacuation) count(match func(*types.KeyMetadata) bool) (n int) {
 	return n
 }
 
-// stayed counts the keys that are usable primaries in the first Region.
-func (e *evacuation) stayed() int {
+// unmovedKeys counts the keys that are usable primaries in the first Region.
+func (e *evacuation) unmovedKeys() int {
 	return e.count(func(m *types.KeyMetadata) bool {
 		return m.KeyState == types.KeyStateEnabled && *m.MultiRegionConfiguration.PrimaryKey.Region == east
 	})
@@ -362,7 +362,7 @@ func TestEvacuationOverSlowLink(t *testing.T) {
 		start := time.Now()
 		e.move(e.keys)
 		notes := e.converge()
-		if n := e.stayed(); n > 0 || notes != "" {
+		if n := e.unmovedKeys(); n > 0 || notes != "" {
 			e.t.Errorf("%d primaries have not moved; notes: %s", n, notes)
 		}
 		if took := time.Since(start); took < time.Minute {
@@ -386,7 +386,7 @@ func TestAbortedHandoffsAreReported(t *testing.T) {
 			t.Errorf("the wait gave up after %v without progress", took)
 		}
 		time.Sleep(time.Second)
-		if n := e.stayed(); n != len(e.keys) {
+		if n := e.unmovedKeys(); n != len(e.keys) {
 			t.Errorf("%d handoffs were not aborted", len(e.keys)-n)
 		}
 		must(t, e.c.Heal(ctx, "", ""))
@@ -400,8 +400,8 @@ func TestAbortedHandoffsAreReported(t *testing.T) {
 			}
 		}
 		e.move(e.keys)
-		if notes := e.converge(); notes != "" || e.stayed() > 0 {
-			t.Errorf("after the second attempt, %d primaries have not moved; notes: %s", e.stayed(), notes)
+		if notes := e.converge(); notes != "" || e.unmovedKeys() > 0 {
+			t.Errorf("after the second attempt, %d primaries have not moved; notes: %s", e.unmovedKeys(), notes)
 		}
 	})
 }

@@ -36,8 +36,8 @@ func TestChangeAddresses(t *testing.T) {
 		kmstest.OK(t, c.Close())
 		for _, name := range c.File.Nodes() { // move node directories off the simulated machines, which end with the first cluster
 			place := string(c.Dir.Node(name))
-			home, err := filepath.EvalSymlinks(place)
-			kmstest.OK(t, errors.Join(err, os.Remove(place), os.Rename(home, place)))
+			resolved, err := filepath.EvalSymlinks(place)
+			kmstest.OK(t, errors.Join(err, os.Remove(place), os.Rename(resolved, place)))
 		}
 
 		next := bubbletest.New(t, bubbletest.Options{Options: at, Folder: string(c.Dir)})

@@ -20,20 +20,20 @@ import (
 
 func backUpNow(t *testing.T, c *bubbletest.Cluster) (file string) {
 	t.Helper()
-	made, err := c.BackUpAll(t.Context())
+	infos, err := c.BackUpAll(t.Context())
 	must(t, err)
-	return made[0].File
+	return infos[0].File
 }
 
-// wantPrune requires that a prune lists the given changes, each an action followed by its keys.
-func wantPrune(t *testing.T, c *bubbletest.Cluster, all, confirm bool, want ...string) {
+// wantPrune runs a prune, and requires that it lists the given changes, each an action followed by its keys.
+func wantPrune(t *testing.T, c *bubbletest.Cluster, want ...string) {
 	t.Helper()
 	var got []string
-	must(t, c.PruneBackups(t.Context(), all, func(files []operate.PrunedFile) (bool, error) {
+	must(t, c.PruneBackups(t.Context(), false, func(files []operate.PrunedFile) (bool, error) {
 		for _, f := range files {
 			got = append(got, strings.Join(append([]string{f.Action}, f.Keys...), " "))
 		}
-		return confirm, nil
+		return true, nil
 	}))
 	if !slices.Equal(got, want) {
 		t.Errorf("the prune lists %q, want %q", got, want)
@@ -48,12 +48,14 @@ func wantLost(t *testing.T, dir, file string, want int) {
 	}
 }
 
-func wantInherited(t *testing.T, c *bubbletest.Cluster, backups, rings int) {
+type fileCounts struct{ backups, rings int }
+
+func wantInherited(t *testing.T, c *bubbletest.Cluster, want fileCounts) {
 	t.Helper()
 	s := status(t, c.Cluster.Cluster)
-	if s.InheritedBackups != backups || s.InheritedKeyRings != rings {
+	if s.InheritedBackups != want.backups || s.InheritedKeyRings != want.rings {
 		t.Errorf("status has %d inherited backups and %d key rings, want %d and %d",
-			s.InheritedBackups, s.InheritedKeyRings, backups, rings)
+			s.InheritedBackups, s.InheritedKeyRings, want.backups, want.rings)
 	}
 	if strings.Contains(s.Text(), "prune") {
 		t.Errorf("status urges a prune:\n%s", s.Text())
@@ -77,7 +79,7 @@ func TestCancelledDeletionSurvivesOlderBackup(t *testing.T) {
 				older := backUpNow(t, c)
 				must(t, second(c.KMS(east).CancelKeyDeletion(ctx, &kms.CancelKeyDeletionInput{KeyId: &key})))
 				newer := backUpNow(t, c)
-				wantInherited(t, c, 0, 0)
+				wantInherited(t, c, fileCounts{})
 
 				if how == "restore" {
 					restored, _ := restoreElsewhere(t, rings, older)
@@ -86,10 +88,10 @@ func TestCancelledDeletionSurvivesOlderBackup(t *testing.T) {
 					must(t, c.Stop(ctx, east+"/1"))
 					must(t, second(c.RecoverRegion(ctx, east, operate.RecoverOptions{Backup: older, Keys: []string{rings}, Force: true})))
 				}
-				wantInherited(t, c, 0, 1)
+				wantInherited(t, c, fileCounts{rings: 1})
 				must(t, c.AdvanceClock(ctx, 31*24*time.Hour, func(view.DueEvent) error { return nil }))
 				backUpNow(t, c)
-				wantPrune(t, c, false, true)
+				wantPrune(t, c)
 				wantLost(t, rings, newer, 0)
 			})
 		})
@@ -147,10 +149,10 @@ func TestPruneExpiresAncestorsFiles(t *testing.T) {
 			}
 		}
 		own := backUpNow(t, c)
-		wantInherited(t, c, 2, 1)
+		wantInherited(t, c, fileCounts{backups: 2, rings: 1})
 
-		wantPrune(t, c, false, true, "delete backup", "delete backup "+late)
-		wantInherited(t, c, 0, 1)
+		wantPrune(t, c, "delete backup", "delete backup "+late)
+		wantInherited(t, c, fileCounts{rings: 1})
 		wantLost(t, rings, manual, 0) // the manual backup keeps the key ring
 
 		must(t, c.PruneBackups(t.Context(), true, func(files []operate.PrunedFile) (bool, error) {
@@ -159,7 +161,7 @@ func TestPruneExpiresAncestorsFiles(t *testing.T) {
 			}
 			return true, nil
 		}))
-		wantInherited(t, c, 0, 0)
+		wantInherited(t, c, fileCounts{})
 		if slices.ContainsFunc(findRings(t, rings), func(r ringCopy) bool { return r.ClusterID() == original.File.ID }) {
 			t.Error("a key ring of the ancestor is left")
 		}

@@ -53,7 +53,7 @@ type RecoverOptions struct {
 }
 
 // RecoverRegion rebuilds a Region that has permanently lost its Raft quorum. Writes that only the
-// lost nodes had are lost. The Region starts a new life (recovery epoch), which makes its peers
+// lost nodes had are lost. The Region starts a new life, which makes its peers
 // resend their multi-Region keys. All nodes get new IDs, which fences off any lost node that
 // reappears.
 //
@@ -82,7 +82,7 @@ func (c *Cluster) RecoverRegion(ctx context.Context, name string, from RecoverOp
 		return r.result, err
 	}
 	r.region = *region
-	if leader := c.lastingLeader(ctx, region); leader != "" {
+	if leader := c.stableLeader(ctx, region); leader != "" {
 		return r.result, c.withAdvice(ctx, fmt.Errorf("%s has a leader (%s) and needs no recovery", name, leader), name)
 	}
 	for _, node := range region.LocalNodes() {
@@ -99,9 +99,9 @@ func (c *Cluster) RecoverRegion(ctx context.Context, name string, from RecoverOp
 	return r.result, c.withAdvice(ctx, asUsage(err), name)
 }
 
-// lastingLeader returns the Region's leader, or "" if it has none or is about to step down. A leader that has lost
+// stableLeader returns the Region's leader, or "" if it has none or is about to step down. A leader that has lost
 // its quorum still reports itself as leader for one election timeout, and may notice up to another one later.
-func (c *Cluster) lastingLeader(ctx context.Context, region *layout.Region) (leader string) {
+func (c *Cluster) stableLeader(ctx context.Context, region *layout.Region) (leader string) {
 	const slack = 2 * time.Second
 	process.Poll(2*c.snapshot().ElectionTimeout()+slack, func() bool {
 		leader, _ = client.LeaderOf(c.Client().Statuses(ctx, region))
@@ -200,7 +200,9 @@ func (r *recoverer) stopLocalNodes(ctx context.Context) error {
 
 // awaitsFirstLeader reports whether the Region was recovered or restored, and has had no leader since. begun is the
 // latest life that its nodes record.
-func (r *recoverer) awaitsFirstLeader(begun uint64) bool { return max(begun, 1) < r.region.Life }
+func (r *recoverer) awaitsFirstLeader(latestLife uint64) bool {
+	return max(latestLife, 1) < r.region.Life
+}
 
 func (r *recoverer) alreadyRecovered() error {
 	return fmt.Errorf("%s is already recovered, and begins life %d once its nodes have started and elected a leader",
@@ -219,7 +221,7 @@ func (r *recoverer) stopRemoteNodes(ctx context.Context) {
 	}
 }
 
-// replay writes to file the snapshot from which the Region starts its next life (recovery epoch).
+// replay writes to file the snapshot from which the Region starts its next life.
 func (r *recoverer) replay(s candidate, file string, o statedb.RewriteOptions) (done backup.Restored, err error) {
 	o.ClusterID, o.Domain = r.snapshot().ID, rebirth.Domain(r.region.Name)
 	if s.rings != nil {
@@ -266,7 +268,7 @@ func (r *recoverer) rebuild(ctx context.Context, source candidate, until statedb
 	r.result.Receipt = newReceipt(source.name, source.backup, restored, clockOffset)
 	r.addReturning(ctx, restored.Survey)
 
-	// next is the Region's new entry in cluster.json, with new node IDs and a new life (recovery epoch).
+	// next is the Region's new entry in cluster.json, with new node IDs and a new life.
 	next := r.recoveredLayout(restored)
 	staged := layout.Dir(filepath.Join(r.temp, "nodes"))
 	if err := writeSeededNodes(staged, r.snapshot(), next, restored.Ring, snapshotFile, restored.Meta); err != nil {
@@ -302,8 +304,8 @@ func (r *recoverer) rebuild(ctx context.Context, source candidate, until statedb
 	return nil
 }
 
-// recoveredLayout returns the Region's entry in cluster.json for after the recovery. It has a new life
-// (recovery epoch), the public keys of the restored key ring, and only local nodes, with new IDs.
+// recoveredLayout returns the Region's entry in cluster.json for after the recovery. It has a new life,
+// the public keys of the restored key ring, and only local nodes, with new IDs.
 func (r *recoverer) recoveredLayout(restored backup.Restored) layout.Region {
 	next := r.region
 	next.NewLife(max(restored.Life, r.ignoredLife))

@@ -29,13 +29,13 @@ import (
 
 // candidate is a possible source for a recovery: a node's extracted state, or a backup.
 type candidate struct {
-	name   string
-	file   string
-	meta   statedb.Meta
-	ring   *keyring.Ring
-	begun  uint64 // the latest life that the node's log has begun
-	intact bool   // the node can run with its files; false after an interrupted recovery
-	forked bool   // its files are from another run of the Region
+	name       string
+	file       string
+	meta       statedb.Meta
+	ring       *keyring.Ring
+	latestLife uint64 // in the node's log
+	intact     bool   // the node can run with its files; false after an interrupted recovery
+	forked     bool   // its files are from another run of the Region
 
 	// If the source is a backup, these fields are set instead of those that describe a node.
 	backup backup.Info
@@ -54,7 +54,7 @@ func (r *recoverer) chooseSource(ctx context.Context) (best candidate, err error
 	hasSurvivor := best.name != ""
 	wantsSurvivor := !r.from.Empty && r.from.Backup == ""
 	switch {
-	case readableVoters > voters/2 && !r.from.Force && r.awaitsFirstLeader(best.begun):
+	case readableVoters > voters/2 && !r.from.Force && r.awaitsFirstLeader(best.latestLife):
 		return best, r.alreadyRecovered()
 	case readableVoters > voters/2 && !r.from.Force:
 		return best, fmt.Errorf("%d of %d voting nodes of %s can be read, which is a majority: "+
@@ -184,7 +184,7 @@ func (r *recoverer) backup(ctx context.Context) (s candidate, err error) {
 		return nil
 	}
 	s.rings = backup.NewRings(ctx, r.from.Keys) // searches the locations that the operator named
-	s.rings.Partial = r.from.Partial            // allows a key ring that decrypts only some of the backup's keys
+	s.rings.Partial = r.from.Partial
 	catalog := &backup.Catalog{Dir: r.Dir}
 	selection := backup.Selection{Region: r.region.Name, Accept: accept, Catalog: catalog, Logf: r.Note}
 	chosen, _, err := s.rings.Select(r.from.Backup, selection)
@@ -234,7 +234,6 @@ func (r *recoverer) bestSurvivor(ctx context.Context) (best candidate, readable 
 		if s.intact && r.voters.Has(n.Name) {
 			readable++
 		}
-		// A life is a recovery epoch of the Region: each recovery or restore starts a new one.
 		r.Note("node %s has log record %d of life %d (Raft index %d, term %d)",
 			n.Name, s.meta.Seq, s.meta.Life, s.meta.Index, s.meta.Term)
 		if best.name == "" || s.outranks(best) {
@@ -300,7 +299,7 @@ func (r *recoverer) download(ctx context.Context, s *candidate, n layout.Node) e
 	if s.meta.Index == 0 { // as in survivor.Inspect
 		return goneError{errNotJoined}
 	}
-	s.begun = s.meta.Life
+	s.latestLife = s.meta.Life
 	s.meta.Life = max(s.meta.Life, r.region.Life) // it may not have applied the record that starts its life
 	s.ring, err = r.membership().NodeRing(n)
 	return err
@@ -328,7 +327,7 @@ func (r *recoverer) extract(ctx context.Context, s *candidate, n layout.Node) er
 		return copyError{err}
 	}
 	s.meta, err = rebirth.Extract(r.Dir.Node(n.Name), r.snapshot().ID, r.region.Name, s.file+".scratch", out)
-	s.begun = s.meta.Life
+	s.latestLife = s.meta.Life
 	s.meta.Life = max(s.meta.Life, v.Position.Life)
 	// The inspection has just read the files of an intact node, and has found no file of another one inaccessible.
 	err = errors.Join(err, out.Close())

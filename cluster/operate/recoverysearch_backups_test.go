@@ -92,7 +92,7 @@ type knownBackup struct {
 	sealedKeys []byte
 	from       *searchCluster
 	epoch      int
-	made       time.Time
+	created    time.Time
 	materials  []wrappedMaterial
 	live       []regionKey
 	pending    []regionKey
@@ -190,7 +190,7 @@ func (s *backupSearch) addBackup(file string) *knownBackup {
 	b := &knownBackup{
 		rings: s.c.File.Backups.Keyring,
 		file:  file, region: meta.Region, clusterID: meta.ClusterID, safe: h.safe, sealedKeys: readSealedKeys(s.t, file),
-		from: s.searchCluster, epoch: s.epoch, made: time.Now(), materials: materials, lost: map[regionKey]bool{},
+		from: s.searchCluster, epoch: s.epoch, created: time.Now(), materials: materials, lost: map[regionKey]bool{},
 		live:    slices.DeleteFunc(slices.Clone(s.live), elsewhere),
 		pending: slices.DeleteFunc(slices.Clone(s.pending), elsewhere),
 	}
@@ -219,11 +219,11 @@ func (s *backupSearch) scheduledBackup() {
 	s.t.Log("scheduled backup")
 	s.beforeBackup(east, west)
 	began := time.Now()
-	made, err := s.c.BackUpAll(s.t.Context())
-	if must(s.t, err); len(made) != 2 {
-		s.t.Fatalf("BackUpAll made %+v, want one backup per Region", made)
+	infos, err := s.c.BackUpAll(s.t.Context())
+	if must(s.t, err); len(infos) != 2 {
+		s.t.Fatalf("BackUpAll made %+v, want one backup per Region", infos)
 	}
-	for _, info := range made {
+	for _, info := range infos {
 		s.report(info, false)
 	}
 	s.checkRetention(began)
@@ -245,9 +245,9 @@ func (s *backupSearch) manualBackupOf(region string) {
 		rings = cmp.Or(s.manualRings, s.dir("manual-rings"))
 	}
 	o := operate.BackupOptions{Region: region, To: file, Keyring: filepath.Join(rings, region)}
-	made, err := s.c.BackupWith(s.t.Context(), o)
+	infos, err := s.c.BackupWith(s.t.Context(), o)
 	must(s.t, err)
-	s.report(made[0], true).rings = rings
+	s.report(infos[0], true).rings = rings
 }
 
 // offlineRings deletes a key and makes a backup while the schedule's key ring directory is not mounted.
@@ -259,8 +259,8 @@ func (s *backupSearch) offlineRings() {
 	must(s.t, os.WriteFile(dir, nil, 0o600)) // nothing can be created below it
 	s.deleteKey()
 	s.backupWithoutRing(s.randomRegion(), false)
-	if made, err := s.c.BackUpAll(s.t.Context()); err == nil || len(made) > 0 {
-		s.t.Fatalf("the schedule made %+v without its key ring directory", made)
+	if infos, err := s.c.BackUpAll(s.t.Context()); err == nil || len(infos) > 0 {
+		s.t.Fatalf("the schedule made %+v without its key ring directory", infos)
 	}
 	must(s.t, os.Remove(dir))
 	must(s.t, os.Rename(disk, dir))
@@ -309,16 +309,16 @@ func (s *backupSearch) crash(operation func(beforeStep func(string) error), path
 func (s *backupSearch) crashedBackup() {
 	s.t.Log("scheduled backup that crashes")
 	s.beforeBackup(east, west)
-	var made []operate.BackupInfo
+	var infos []operate.BackupInfo
 	step := s.crash(func(beforeStep func(string) error) {
 		s.c.SetBeforeStep(beforeStep)
 		defer s.c.SetBeforeStep(nil)
 		var err error
-		made, err = s.c.BackUpAll(s.t.Context())
+		infos, err = s.c.BackUpAll(s.t.Context())
 		must(s.t, err)
 	}, s.store, s.c.Dir.BackupsFile(), s.ledger(east), s.ledger(west), s.dataFile("owner.json"),
 		s.dataFile("keyrings."+east+".json"), s.dataFile("keyrings."+west+".json"))
-	for _, info := range made {
+	for _, info := range infos {
 		if !isMissing(info.File) {
 			s.addBackup(info.File)
 		}

@@ -119,8 +119,8 @@ func (s *backupSearch) fileViolation() error {
 			if err := checkUnwraps(b, unsealed(b, slices.DeleteFunc(slices.Clone(rings), elsewhere)), b.lost); err != nil {
 				return err
 			}
-		case b.manual || time.Since(b.made) < searchKeep-time.Second: // file names have whole seconds
-			return fmt.Errorf("%s was removed after %s", b.file, time.Since(b.made))
+		case b.manual || time.Since(b.created) < searchKeep-time.Second: // file names have whole seconds
+			return fmt.Errorf("%s was removed after %s", b.file, time.Since(b.created))
 		}
 	}
 	for path, want := range s.foreign {
@@ -164,15 +164,15 @@ func checkUnwraps(b *knownBackup, rings []ringCopy, excused map[regionKey]bool) 
 // checkRetention requires that a scheduled backup, begun at the given time, has removed the cluster's
 // expired backups.
 func (s *backupSearch) checkRetention(began time.Time) {
-	expired := func(made time.Time) bool { return began.Sub(made) > searchKeep+time.Second }
+	expired := func(created time.Time) bool { return began.Sub(created) > searchKeep+time.Second }
 	for _, b := range s.backups {
 		switch {
 		case b.unrecorded:
 			if !b.gone && isMissing(b.file) {
 				s.t.Fatalf("%s was removed without a record of its owner", b.file)
 			}
-		case b.from == s.searchCluster && !b.manual && expired(b.made) && !isMissing(b.file):
-			s.t.Fatalf("%s is still there after %s", b.file, began.Sub(b.made))
+		case b.from == s.searchCluster && !b.manual && expired(b.created) && !isMissing(b.file):
+			s.t.Fatalf("%s is still there after %s", b.file, began.Sub(b.created))
 		}
 	}
 }

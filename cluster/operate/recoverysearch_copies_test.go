@@ -36,11 +36,11 @@ func (s *backupSearch) cloneMachine() {
 	if s.IntN(3) > 0 {
 		schedule.BackupKeyring = s.newDir("rings")
 	}
-	s.startTwin("clone", schedule, s.disguise)
+	s.startTwin("clone", schedule, s.forgeOwnership)
 }
 
-// disguise gives a copy what a cloned machine has: a record of ownership that matches its path and inode.
-func (s *backupSearch) disguise(dir string) {
+// forgeOwnership gives a copy what a cloned machine has: a record of ownership that matches its path and inode.
+func (s *backupSearch) forgeOwnership(dir string) {
 	path := filepath.Join(dir, "owner.json")
 	read := func() (fields map[string]json.RawMessage) {
 		must(s.t, layout.ReadFile(path, &fields))

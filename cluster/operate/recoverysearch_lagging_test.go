@@ -38,9 +38,9 @@ func searchLaggingSurvivor(t *testing.T, r *rand.Rand, seed int) {
 	s := &laggingSearch{backups: t.TempDir(), rings: t.TempDir(), ciphertexts: map[string][]byte{}}
 	s.Rand = r
 	if seed%3 == 0 {
-		withMachines(t, []string{east}, 3, func(t *testing.T, c *bubbletest.Cluster, guests ...*bubbletest.Guest) {
+		withMachines(t, []string{east}, 3, func(t *testing.T, c *bubbletest.Cluster, remotes ...*bubbletest.Remote) {
 			must(t, second(c.Remove(t.Context(), east+"/1", true)))
-			s.guests = guests
+			s.remotes = remotes
 			s.search(t, c)
 		})
 	} else {
@@ -74,7 +74,7 @@ func (s *laggingSearch) search(t *testing.T, c *bubbletest.Cluster) {
 	s.lose((survivor + 1) % 3)
 	s.lose((survivor + 2) % 3)
 
-	if s.guests != nil || s.IntN(4) > 0 {
+	if s.remotes != nil || s.IntN(4) > 0 {
 		s.start(survivor)
 		for range s.IntN(3) {
 			time.Sleep(time.Duration(s.IntN(2)) * time.Minute) // the retention period
@@ -85,7 +85,7 @@ func (s *laggingSearch) search(t *testing.T, c *bubbletest.Cluster) {
 		s.lose(survivor)
 		onSurvivor = nil
 	}
-	if s.guests == nil && s.IntN(2) == 0 {
+	if s.remotes == nil && s.IntN(2) == 0 {
 		s.mistype("follow the advice", func() error {
 			next := status(t, c.Cluster.Cluster).Diagnosis[0].Next
 			t.Log(next)
@@ -125,8 +125,8 @@ func (s *laggingSearch) backUp() {
 		if s.IntN(3) == 0 {
 			o = operate.BackupOptions{Region: east, To: filepath.Join(s.backups, fmt.Sprint(time.Now().Unix()))}
 		}
-		made, err := s.c.BackupWith(s.t.Context(), o)
-		for _, b := range made {
+		infos, err := s.c.BackupWith(s.t.Context(), o)
+		for _, b := range infos {
 			s.t.Logf("%s has log record %d", b.File, b.Seq)
 			s.furthest = max(s.furthest, b.Seq)
 		}
@@ -147,8 +147,8 @@ func (s *laggingSearch) mistype(name string, command func() error) {
 }
 
 func (s *laggingSearch) stop(node int) {
-	if s.guests != nil {
-		s.guests[node].Off()
+	if s.remotes != nil {
+		s.remotes[node].Off()
 		return
 	}
 	must(s.t, s.c.Stop(s.t.Context(), layout.NodeName(east, node+1)))
@@ -156,8 +156,8 @@ func (s *laggingSearch) stop(node int) {
 
 func (s *laggingSearch) start(node int) {
 	s.t.Log("the survivor starts")
-	if s.guests != nil {
-		s.guests[node].On()
+	if s.remotes != nil {
+		s.remotes[node].On()
 		time.Sleep(10 * time.Second)
 		return
 	}
@@ -166,9 +166,9 @@ func (s *laggingSearch) start(node int) {
 
 func (s *laggingSearch) lose(node int) {
 	s.t.Logf("node %d is lost", node+1)
-	if s.guests != nil {
-		s.guests[node].Off()
-		s.gone = append(s.gone, s.guests[node])
+	if s.remotes != nil {
+		s.remotes[node].Off()
+		s.gone = append(s.gone, s.remotes[node])
 		return
 	}
 	loseDisk(s.t, s.c, layout.NodeName(east, node+1))

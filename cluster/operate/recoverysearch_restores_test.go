@@ -367,8 +367,8 @@ func (s *backupSearch) pruned(f operate.PrunedFile) {
 	}
 	for _, b := range s.backups {
 		if b.file == f.Path {
-			if time.Since(b.made) < searchKeep-time.Second && !b.manual {
-				s.t.Fatalf("the prune deletes %s after %s", b.file, time.Since(b.made))
+			if time.Since(b.created) < searchKeep-time.Second && !b.manual {
+				s.t.Fatalf("the prune deletes %s after %s", b.file, time.Since(b.created))
 			}
 			b.gone = true
 		}

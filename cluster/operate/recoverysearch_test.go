@@ -110,7 +110,7 @@ var disabledKey = regexp.MustCompile(`arn:aws:kms:([\w-]+):\S+ \(Disabled\)`)
 // a recovery has disabled stays so, and fails the search.
 func enableReturnedKeys(t *testing.T, c *bubbletest.Cluster) {
 	for _, finding := range c.ReturnedKeyFindings(t.Context()) {
-		for _, match := range disabledKey.FindAllStringSubmatch(finding.Says, -1) {
+		for _, match := range disabledKey.FindAllStringSubmatch(finding.Text, -1) {
 			key, _, _ := strings.Cut(match[0], " ")
 			t.Logf("enable %s", key)
 			user := c.KMS(match[1]).Trying(testkit.ElectionAttempts)
@@ -130,11 +130,11 @@ func searchNodeLosses(t *testing.T, r *rand.Rand, _ int) {
 	case 2: // one node per Region runs on the coordinator host
 		withMachines(t, regions, 2, d.run)
 	case 3: // all nodes are remote
-		withMachines(t, regions, 3, func(t *testing.T, c *bubbletest.Cluster, guests ...*bubbletest.Guest) {
+		withMachines(t, regions, 3, func(t *testing.T, c *bubbletest.Cluster, remotes ...*bubbletest.Remote) {
 			for _, region := range regions {
 				must(t, second(c.Remove(t.Context(), region+"/1", true)))
 			}
-			d.run(t, c, guests...)
+			d.run(t, c, remotes...)
 		})
 	}
 }
@@ -143,16 +143,16 @@ func searchNodeLosses(t *testing.T, r *rand.Rand, _ int) {
 // follows the advice. The advice must terminate and recover every key that a node or a backup had.
 type disaster struct {
 	*rand.Rand
-	t      *testing.T
-	c      *bubbletest.Cluster
-	guests []*bubbletest.Guest          // machines other than the coordinator host
-	gone   []*bubbletest.Guest          // guests that cannot be started
-	wiped  []*bubbletest.Guest          // guests that have lost their disks
-	blobs  map[string]map[string][]byte // ciphertexts that must decrypt at the end, by Region and plaintext
+	t       *testing.T
+	c       *bubbletest.Cluster
+	remotes []*bubbletest.Remote         // machines other than the coordinator host
+	gone    []*bubbletest.Remote         // those that cannot be started
+	wiped   []*bubbletest.Remote         // those that have lost their disks
+	blobs   map[string]map[string][]byte // ciphertexts that must decrypt at the end, by Region and plaintext
 }
 
-func (d *disaster) run(t *testing.T, c *bubbletest.Cluster, guests ...*bubbletest.Guest) {
-	d.t, d.c, d.guests = t, c, guests
+func (d *disaster) run(t *testing.T, c *bubbletest.Cluster, remotes ...*bubbletest.Remote) {
+	d.t, d.c, d.remotes = t, c, remotes
 	d.fill()
 	d.injectLosses()
 	d.followAdvice()
@@ -207,8 +207,8 @@ func (d *disaster) injectLosses() {
 		must(t, c.AddFaults(ctx, fault.Rule{Kind: fault.Partition, A: east, B: west}))
 	}
 	machines := 0 // number of machines that keep their disks
-	for _, g := range d.guests {
-		switch fate := d.IntN(6); fate {
+	for _, g := range d.remotes {
+		switch loss := d.IntN(6); loss {
 		case 0:
 			t.Logf("%s is gone", g.Addr)
 			g.Off()
@@ -277,7 +277,7 @@ func (d *disaster) followAdvice() {
 			command = ""
 		}
 		if command == "" { // an election is under way, or machines have to be started
-			for _, g := range d.guests {
+			for _, g := range d.remotes {
 				if !slices.Contains(d.gone, g) {
 					g.On()
 				}
@@ -315,7 +315,7 @@ func (d *disaster) recoveryForLostDisks(s view.Status) string {
 	for i := range s.Regions {
 		nodes := slices.Clone(s.Regions[i].Nodes)
 		for j, n := range nodes {
-			isHost := func(g *bubbletest.Guest) bool { return g.Addr == n.Host }
+			isHost := func(g *bubbletest.Remote) bool { return g.Addr == n.Host }
 			if n.State == view.Silent && slices.ContainsFunc(slices.Concat(d.gone, d.wiped), isHost) {
 				nodes[j].State, nodes[j].Lost = view.Stopped, true
 			}
@@ -332,8 +332,8 @@ func (d *disaster) recoveryForLostDisks(s view.Status) string {
 
 // namesRunningMachine reports whether a is about a machine that has been started again.
 func (d *disaster) namesRunningMachine(a view.Advice) bool {
-	return slices.ContainsFunc(d.guests, func(g *bubbletest.Guest) bool {
-		return !slices.Contains(d.gone, g) && strings.Contains(a.Says, g.Addr)
+	return slices.ContainsFunc(d.remotes, func(g *bubbletest.Remote) bool {
+		return !slices.Contains(d.gone, g) && strings.Contains(a.Problem, g.Addr)
 	})
 }
 

@@ -56,7 +56,7 @@ func (s *backupSearch) startOlderCopy(kind string, left trace) {
 	s.stopNodes()
 	original, older, dir := s.searchCluster, s.forkModel(), s.copyData()
 	if kind != "replace" {
-		s.disguise(dir)
+		s.forgeOwnership(dir)
 		older.heirOf = maps.Clone(original.heirOf)
 		older.heirOf[original] = true
 	}

@@ -95,8 +95,8 @@ func TestRejoinReplacesObsoleteNode(t *testing.T) {
 		}
 	}
 	kept := func() []string {
-		folders, _ := filepath.Glob(filepath.Join(string(machine), ".lost-*", filepath.FromSlash(name), "keystore")) // the pattern is valid
-		return folders
+		dirs, _ := filepath.Glob(filepath.Join(string(machine), ".lost-*", filepath.FromSlash(name), "keystore")) // the pattern is valid
+		return dirs
 	}
 	const second, third = "22222222-2222-4222-8222-222222222222", "33333333-3333-4333-8333-333333333333"
 	give(second)

@@ -32,11 +32,11 @@ func reload(t *testing.T, c *bubbletest.Cluster) {
 // A machine returns with an empty disk just as the other one fails, so the leader refuses to evict its old node.
 func TestJoinWaitsIfOldNodeCannotBeEvicted(t *testing.T) {
 	sizetest.Slow(t)
-	withMachines(t, []string{east}, 2, func(t *testing.T, c *bubbletest.Cluster, guests ...*bubbletest.Guest) {
+	withMachines(t, []string{east}, 2, func(t *testing.T, c *bubbletest.Cluster, remotes ...*bubbletest.Remote) {
 		reload(t, c)
 		token, err := trust.ParseToken(os.Getenv(operate.TokenVariable))
 		must(t, err)
-		for _, g := range guests {
+		for _, g := range remotes {
 			g.Off()
 		}
 		// Both machines are back at once and refuse connections, so the leader has had no time to step down.
@@ -45,7 +45,7 @@ func TestJoinWaitsIfOldNodeCannotBeEvicted(t *testing.T) {
 			must(t, err)
 			listener.Close()
 		}
-		host := guests[0].Addr
+		host := remotes[0].Addr
 		req := membership.JoinRequest{Region: east, Host: host, Network: c.Machines.Net.HostAt(host)}
 		ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 		defer cancel()
@@ -62,7 +62,7 @@ func TestJoinWaitsIfOldNodeCannotBeEvicted(t *testing.T) {
 // A leader rejects an address that its own cluster.json lacks, and a remote leader has only a copy of that file.
 func TestAddUnderRemoteLeader(t *testing.T) {
 	sizetest.Slow(t)
-	withMachines(t, []string{east}, 2, func(t *testing.T, c *bubbletest.Cluster, _ ...*bubbletest.Guest) {
+	withMachines(t, []string{east}, 2, func(t *testing.T, c *bubbletest.Cluster, _ ...*bubbletest.Remote) {
 		reload(t, c)
 		const local = east + "/1"
 		must(t, c.Stop(t.Context(), local))
@@ -77,7 +77,7 @@ func TestAddUnderRemoteLeader(t *testing.T) {
 
 // The supervisor compares the files that the node has, whatever it has sent before.
 func TestSupervisorRestoresOverwrittenSharedFiles(t *testing.T) {
-	withMachines(t, []string{east}, 1, func(t *testing.T, c *bubbletest.Cluster, _ ...*bubbletest.Guest) {
+	withMachines(t, []string{east}, 1, func(t *testing.T, c *bubbletest.Cluster, _ ...*bubbletest.Remote) {
 		reload(t, c)
 		const remote = east + "/2"
 		setAccessKey := func(id string) {
@@ -122,7 +122,7 @@ func TestMachinesFollowOneCoordinator(t *testing.T) {
 		o := operate.Options{Regions: []string{east}, Nodes: 1, Access: operate.Access{ListenPeers: "10.0.0.1"}}
 		c := bubbletest.New(t, bubbletest.Options{Options: o})
 		var copied *operate.Cluster
-		var guest *bubbletest.Guest
+		var machine *bubbletest.Remote
 		wantFilesOf := func(want *operate.Cluster) {
 			t.Helper()
 			files, err := want.Dir.Shared()
@@ -137,7 +137,7 @@ func TestMachinesFollowOneCoordinator(t *testing.T) {
 		}
 
 		withLoop(t, c.RemoteSyncLoop(), func() {
-			guest = c.Guest("10.0.0.2", token)
+			machine = c.StartRemote("10.0.0.2", token)
 			time.Sleep(10 * time.Second)
 			reload(t, c)
 			copied = &operate.Cluster{Dir: layout.Dir(t.TempDir()), File: c.File, Program: c.Program, Note: t.Logf}
@@ -166,7 +166,7 @@ func TestMachinesFollowOneCoordinator(t *testing.T) {
 				t.Errorf("the copy's supervisor has logged %d warnings, want 1", warnings)
 			}
 		})
-		defer guest.Off()
+		defer machine.Off()
 
 		must(t, copied.ClaimMachines(t.Context())) // the original is lost
 		withLoop(t, copied.RemoteSyncLoop(), func() { time.Sleep(time.Second) })

@@ -65,7 +65,7 @@ type Restored struct {
 }
 
 // Restore creates a stopped cluster in dir from backups, completely or not at all. The cluster gets
-// a new ID, and each Region starts a new life (recovery epoch). The backups and key ring sources
+// a new ID, and each Region starts a new life. The backups and key ring sources
 // are not modified.
 func Restore(
 	ctx context.Context, dir string, o RestoreOptions, p process.Program, note func(string, ...any),
@@ -75,7 +75,7 @@ func Restore(
 		return nil, nil, err
 	}
 	r := &restorer{dir: d, options: o, program: p, note: note, rings: backup.NewRings(ctx, o.Keys)}
-	r.rings.Partial = o.Partial // allows a key ring that decrypts only some of a backup's keys
+	r.rings.Partial = o.Partial
 	// Create fills a staging directory, and moves it into place only on success. beforeStep is a test hook.
 	err = datadir.Create(d, func(staged layout.Dir) error {
 		r.staged = staged
@@ -248,7 +248,7 @@ func (r *restorer) plan() ([]backup.Info, error) {
 		RootKey:  r.options.RootKey,
 		Hosts:    r.options.Hosts,
 		Access:   r.options.Access,
-		template: r.original, // supplies the default ports and node counts
+		template: r.original,
 	}
 	if r.original != nil {
 		originalIndex := func(b backup.Info) int { return slices.Index(r.original.Names(), b.Region) }
@@ -498,7 +498,7 @@ func (r *restorer) restoreRegion(
 ) error {
 	r.note("%s: restoring %s, a backup of cluster %s", region.Name, b.File, b.ClusterID)
 	o.ClusterID = r.file.ID
-	o.Domain = rebirth.Domain(region.Name) // the state machine that applies the log records
+	o.Domain = rebirth.Domain(region.Name)
 	if r.options.Archive != "" {
 		archived, err := archive.Open(ctx, r.options.Archive, region.Name)
 		if err != nil {
@@ -513,7 +513,7 @@ func (r *restorer) restoreRegion(
 	}
 	public := restored.Ring.Public()
 	region.SigningKey, region.NKey = public.Signing, public.NKey // NKey authenticates the Region to NATS
-	region.Bootstrapped = true                                   // the Region is past its first start
+	region.Bootstrapped = true
 	// Keep the Region's earlier public keys from the backed-up cluster.json (r.original), because peers may hold
 	// key records that were signed with them.
 	if r.original != nil {

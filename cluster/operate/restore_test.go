@@ -53,9 +53,9 @@ func TestPruneLeavesRingWithoutIndex(t *testing.T) {
 		}})
 		backUp := func(c *bubbletest.Cluster) string {
 			time.Sleep(time.Second)
-			made, err := c.BackUpAll(ctx)
+			infos, err := c.BackUpAll(ctx)
 			must(t, err)
-			return made[0].File
+			return infos[0].File
 		}
 		deleted := c.KMS(east).Make(false)
 		first := backUp(c)
@@ -68,8 +68,8 @@ func TestPruneLeavesRingWithoutIndex(t *testing.T) {
 		next.KMS(east).Make(false) // the new ring now destroys the leaf of the second backup's key
 		destroyKey(t, next, east, deleted)
 		backUp(next)
-		wantInherited(t, next, 2, 1)
-		wantPrune(t, next, false, true)
+		wantInherited(t, next, fileCounts{backups: 2, rings: 1})
+		wantPrune(t, next)
 
 		again, result := restoreElsewhere(t, rings, later)
 		if len(result[0].Lost) > 0 {
@@ -98,7 +98,7 @@ func TestRetainedRingAfterEmptyRecovery(t *testing.T) {
 		destroyKey(t, c, east, shared)
 		must(t, c.BackupRing(east, rings))
 		wantLost(t, rings, file, 0)
-		wantPrune(t, c, false, true)
+		wantPrune(t, c)
 
 		again, result := restoreElsewhere(t, rings, file)
 		if len(result[0].Lost) > 0 {

@@ -89,7 +89,7 @@ func TestRestoreReportsMissingRegions(t *testing.T) {
 		c := bubbletest.New(t, bubbletest.Options{Options: operate.Options{
 			Regions: []string{east, west}, Nodes: 1, Schedule: operate.Schedule{BackupTo: backups, BackupKeyring: rings},
 		}})
-		made, err := c.BackUpAll(t.Context())
+		infos, err := c.BackUpAll(t.Context())
 		must(t, err)
 		o := operate.RestoreOptions{Backups: []string{backups}, Keys: []string{rings}}
 		const warning = "no backup of " + west
@@ -97,7 +97,7 @@ func TestRestoreReportsMissingRegions(t *testing.T) {
 			t.Errorf("with all backups: %v, notes:\n%s", r.err, r.notes)
 		}
 
-		file := made[slices.IndexFunc(made, func(b operate.BackupInfo) bool { return b.Region == west })].File
+		file := infos[slices.IndexFunc(infos, func(b operate.BackupInfo) bool { return b.Region == west })].File
 		must(t, os.WriteFile(file, []byte("damaged"), 0o600))
 		wantError(t, tryRestore(t, o).err, nil, "--partial")
 		o.Partial = true
@@ -133,9 +133,9 @@ func TestPartialRestore(t *testing.T) {
 		must(t, second(c.Backup(ctx, east, later)))
 
 		o := operate.RestoreOptions{Backups: []string{later}, Keys: []string{ring}}
-		refused := tryRestore(t, o).err
-		wantError(t, refused, nil, "--partial")
-		wantError(t, refused, nil, newer)
+		rejected := tryRestore(t, o).err
+		wantError(t, rejected, nil, "--partial")
+		wantError(t, rejected, nil, newer)
 		must(t, operate.TryRestore(ctx, operate.RestoreOptions{Backups: []string{first}, Keys: o.Keys}, t.Logf))
 		wantError(t, operate.TryRestore(ctx, o, t.Logf), nil, newer)
 

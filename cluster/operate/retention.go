@@ -42,7 +42,7 @@ func (r Retention) apply(f *layout.Cluster) error {
 			h.Millis = age.Milliseconds()
 		}
 	}
-	if err := setPlace(&h.Archive, "--event-archive", r.Archive); err != nil {
+	if err := setLocation(&h.Archive, "--event-archive", r.Archive); err != nil {
 		return err
 	}
 	f.History = &h

@@ -12,7 +12,7 @@ import (
 // ReturnedKeyAdvice returns the warnings of [Diagnose] about those keys.
 func (c *Cluster) ReturnedKeyAdvice(ctx context.Context) (advice []string) {
 	for _, finding := range c.returnedKeyFindings(ctx) {
-		advice = append(advice, finding.Says)
+		advice = append(advice, finding.Text)
 	}
 	return advice
 }

@@ -47,10 +47,10 @@ func (s Schedule) apply(f *layout.Cluster) error {
 	if f.Backups != nil {
 		b = *f.Backups
 	}
-	if err := setPlace(&b.To, "--backup-to", s.BackupTo); err != nil {
+	if err := setLocation(&b.To, "--backup-to", s.BackupTo); err != nil {
 		return err
 	}
-	if err := setPlace(&b.Keyring, "--backup-keyring", s.BackupKeyring); err != nil {
+	if err := setLocation(&b.Keyring, "--backup-keyring", s.BackupKeyring); err != nil {
 		return err
 	}
 	for _, flag := range []struct {
@@ -95,8 +95,8 @@ func (c *Cluster) checkSchedule(stored *layout.Backups, planned *layout.Cluster)
 		"--backup-keyring DIRECTORY", ErrUsage, strings.Join(unsaved, ", "))
 }
 
-// setPlace validates a directory or S3 URL and stores it in *to, unless it is empty.
-func setPlace(to *string, flag, place string) (err error) {
+// setLocation validates a directory or S3 URL and stores it in *to, unless it is empty.
+func setLocation(to *string, flag, place string) (err error) {
 	if place == "" {
 		return nil
 	}
@@ -118,7 +118,7 @@ func setPlace(to *string, flag, place string) (err error) {
 // BackUpAll runs the backup schedule once for every Region: it writes a backup, saves the key ring, verifies both
 // with a trial restore, and removes expired backups. A Region whose backup fails keeps its old ones, and does not
 // stop the other Regions.
-func (c *Cluster) BackUpAll(ctx context.Context) (made []BackupInfo, err error) {
+func (c *Cluster) BackUpAll(ctx context.Context) (infos []BackupInfo, err error) {
 	return c.BackupWith(ctx, BackupOptions{unattended: true})
 }
 
@@ -140,8 +140,8 @@ func (c *Cluster) runBackups(ctx context.Context) {
 		if !now.Client().BackupDue(interval) {
 			continue
 		}
-		made, err := now.BackUpAll(ctx)
-		for _, b := range made {
+		infos, err := now.BackUpAll(ctx)
+		for _, b := range infos {
 			c.Note("backed up %s to %s, verified by a trial restore", b.Region, b.File)
 		}
 		if err != nil {

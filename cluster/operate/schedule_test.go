@@ -39,9 +39,9 @@ func TestScheduledBackups(t *testing.T) {
 		must(t, os.MkdirAll(to, 0o700))
 		must(t, os.WriteFile(filepath.Join(to, east+".mine"), nil, 0o600))
 		for round := range 3 {
-			made, err := c.BackUpAll(ctx)
-			if must(t, err); len(made) != 2 {
-				t.Errorf("round %d: made %+v", round, made)
+			infos, err := c.BackUpAll(ctx)
+			if must(t, err); len(infos) != 2 {
+				t.Errorf("round %d: made %+v", round, infos)
 			}
 			time.Sleep(time.Minute)
 		}

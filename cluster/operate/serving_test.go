@@ -108,13 +108,13 @@ func warns(t *testing.T, c *bubbletest.Cluster, subject, text string) bool {
 	t.Helper()
 	s := status(t, c.Cluster.Cluster)
 	for _, a := range s.Diagnosis {
-		if a.About != subject || !strings.Contains(a.Says, text) {
+		if a.About != subject || !strings.Contains(a.Problem, text) {
 			continue
 		}
-		if a.Stops {
-			t.Errorf("%q fails doctor, want a warning", a.Says)
+		if a.BlocksWrites {
+			t.Errorf("%q fails doctor, want a warning", a.Problem)
 		}
-		return strings.Contains(s.Text(), a.Says)
+		return strings.Contains(s.Text(), a.Problem)
 	}
 	return false
 }

@@ -107,7 +107,7 @@ func (a Access) apply(f *layout.Cluster) error {
 			f.Certificate = nil
 		}
 	}
-	if a.PublicCredentials != nil { // whether the development access keys work on an exposed gateway
+	if a.PublicCredentials != nil {
 		f.PublicCredentials = *a.PublicCredentials
 	}
 	return nil
@@ -142,13 +142,13 @@ func (d Decisions) apply(f *layout.Cluster) error {
 	default:
 		return fmt.Errorf("%w: --authorization %q is neither enforce nor soft", ErrUsage, d.Authorization)
 	}
-	if d.Explain != nil { // whether clients may ask why a request was allowed or denied
+	if d.Explain != nil {
 		f.Explain = *d.Explain
 	}
-	if d.DropIn != nil { // drop-in mode accepts any access key, and one more host name
+	if d.DropIn != nil {
 		f.DropIn, f.DropInHost = *d.DropIn, d.DropInHost
 	}
-	switch d.GrantDelay { // the time until a new grant takes effect
+	switch d.GrantDelay {
 	case "":
 	case grantDelayLag:
 		f.GrantDelayMillis = nil // use the configured replication delays (the lag profile)

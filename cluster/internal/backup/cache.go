@@ -14,9 +14,9 @@ import (
 // changes neither the file's size nor its modification time goes unnoticed.
 const checkTTL = 10 * time.Minute
 
-// checks caches the results of verifying whole backup files, because the console polls the
+// fileChecks caches the results of verifying whole backup files, because the console polls the
 // cluster's status, which needs them. Restore and recovery use it only to rank files, and verify their choice.
-var checks = checkCache{results: map[string]checkResult{}}
+var fileChecks = checkCache{results: map[string]checkResult{}}
 
 type checkCache struct {
 	mu      sync.Mutex

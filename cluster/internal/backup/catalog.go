@@ -136,7 +136,7 @@ func (c Catalog) NewestUsable(ctx context.Context, cluster *layout.Cluster, regi
 	rings := ringsByDir(ctx, ringDirs)
 	var own, origin, found, unchecked choice
 	for _, b := range newestFirst {
-		if !own.yieldsTo(ctx, b.File) {
+		if !own.prefersOlder(ctx, b.File) {
 			continue
 		}
 		info, err := inspectCached(ctx, b.File)
@@ -161,7 +161,7 @@ func (c Catalog) NewestUsable(ctx context.Context, cluster *layout.Cluster, regi
 		case recorded:
 			best = &origin
 		}
-		if !best.yieldsTo(ctx, b.File) {
+		if !best.prefersOlder(ctx, b.File) {
 			continue
 		}
 		dirs := append([]string{b.Keyring}, ringDirs...) // b.Keyring is the directory that was recorded for b
@@ -172,7 +172,7 @@ func (c Catalog) NewestUsable(ctx context.Context, cluster *layout.Cluster, regi
 			continue
 		}
 		mayHaveRing := rings[b.Keyring] == nil || len(rings[b.Keyring].unopenedFor(info)) > 0
-		if mayHaveRing && unchecked.yieldsTo(ctx, b.File) {
+		if mayHaveRing && unchecked.prefersOlder(ctx, b.File) {
 			unchecked = choice{&b, info}
 		}
 	}
@@ -195,7 +195,7 @@ func isAmbiguous(rings *Rings, cluster *layout.Cluster, newest Info, known []lay
 		return nil
 	}
 	ambiguous := func(err error) bool { return errors.As(err, new(*AmbiguousError)) }
-	_, err := checks.do(rings.ctx, newest.File, fmt.Sprint("select ", len(known)), ambiguous, func() (Info, error) {
+	_, err := fileChecks.do(rings.ctx, newest.File, fmt.Sprint("select ", len(known)), ambiguous, func() (Info, error) {
 		s := Selection{Region: newest.Region, Accept: belongs, Logf: func(string, ...any) {}}
 		_, _, err := rings.Select(cluster.Backups.To, s)
 		return newest, err
@@ -262,8 +262,8 @@ type choice struct {
 	info   Info
 }
 
-// yieldsTo reports whether the older backup in file would be a better choice.
-func (c choice) yieldsTo(ctx context.Context, file string) bool {
+// prefersOlder reports whether the older backup in file would be a better choice.
+func (c choice) prefersOlder(ctx context.Context, file string) bool {
 	if c.backup == nil {
 		return true
 	}
@@ -285,7 +285,7 @@ func ringsByDir(ctx context.Context, dirs []string) map[string]*Rings {
 // inspectCached is like Inspect, but reuses a recent success, or a recent finding that the file is unusable.
 func inspectCached(ctx context.Context, file string) (Info, error) {
 	const variant = "" // only a trial restore depends on more than the file
-	return checks.do(ctx, file, variant, unusable, func() (Info, error) { return Inspect(ctx, file) })
+	return fileChecks.do(ctx, file, variant, unusable, func() (Info, error) { return Inspect(ctx, file) })
 }
 
 // knownBackups returns a Region's backups, newest first: those in the catalog and those found at the
@@ -320,7 +320,7 @@ func knownBackups(
 }
 
 // decrypts reports whether rings contains a key ring that decrypts backup b. A ring from the same
-// life (recovery epoch) as the backup always does, so it needs no trial restore.
+// life as the backup always does, so it needs no trial restore.
 func (c Catalog) decrypts(rings *Rings, b Info) bool {
 	// A key ring may need a secret or a permission that this process lacks. Its manifest must then do.
 	fits := func(m manifest) bool { return m.Life == 0 || m.Life == max(b.Life, 1) || b.Sealed() }
@@ -340,7 +340,7 @@ func (c Catalog) decrypts(rings *Rings, b Info) bool {
 		variant.WriteString(" " + s.ring.DestroyedDigest())
 	}
 	wrongRing := func(err error) bool { return errors.Is(err, rebirth.ErrWrongRing) }
-	_, err = checks.do(rings.ctx, b.File, variant.String(), wrongRing, func() (Info, error) {
+	_, err = fileChecks.do(rings.ctx, b.File, variant.String(), wrongRing, func() (Info, error) {
 		_, err := rings.trial(string(c.Dir), b)
 		return b, err
 	})

@@ -143,7 +143,7 @@ func TestFirstBackupAfterUpgradeIsNotSealed(t *testing.T) {
 		}
 	}
 	wantUnchanged(t, before)
-	wantInherited(t, c.Manager, 0, 1)
+	wantInherited(t, c.Manager, fileCounts{rings: 1})
 }
 
 func TestBackupGetsItsNameOnlyOnceCovered(t *testing.T) {

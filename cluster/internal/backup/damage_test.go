@@ -163,5 +163,5 @@ func TestLeftoversOfEarlierReleasesAreInherited(t *testing.T) {
 			t.Errorf("generation %s is lost", generation)
 		}
 	}
-	wantInherited(t, m, 0, 3)
+	wantInherited(t, m, fileCounts{rings: 3})
 }

@@ -13,7 +13,7 @@
 //	root.key, keystore, cluster.json          hard links to the files of the last backup's ring
 //
 // [Manager] writes backups and ring directories, [Rings] reads the rings that an operator names, and
-// [Catalog] remembers where backups are.
+// [Catalog] remembers where backups are. A Region's life is its recovery epoch, which each recovery increases.
 package backup
 
 import "fmt"

@@ -181,7 +181,7 @@ func TestExpiryNeedsTheSchedulesRecord(t *testing.T) {
 		if exists(damaged) {
 			t.Error("the schedule's damaged backup has not expired")
 		}
-		wantInherited(t, m, 1, 0) // only the copied file
+		wantInherited(t, m, fileCounts{backups: 1}) // only the copied file
 	})
 }
 

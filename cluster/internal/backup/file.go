@@ -46,8 +46,8 @@ type Info struct {
 // Sealed reports whether the backup carries its own wrapping keys.
 func (b Info) Sealed() bool { return b.sealedKeys != "" }
 
-// opensWith reports whether ring decrypts the wrapping keys in a sealed backup.
-func (b Info) opensWith(ring *keyring.Ring) bool {
+// decryptsWith reports whether ring decrypts the wrapping keys in a sealed backup.
+func (b Info) decryptsWith(ring *keyring.Ring) bool {
 	_, err := ring.OpenLeaves([]byte(b.sealedKeys))
 	return err == nil
 }
@@ -144,8 +144,7 @@ func unusable(err error) bool {
 	return errors.As(err, new(damagedError)) || errors.Is(err, fs.ErrNotExist)
 }
 
-// InspectState verifies a state snapshot. The returned Life is the Region's latest recovery epoch that the
-// snapshot records.
+// InspectState verifies a state snapshot. The returned Life is the latest that the snapshot records.
 func InspectState(r io.Reader) (statedb.Meta, error) {
 	_, m, err := inspect(r, nil)
 	return m, err

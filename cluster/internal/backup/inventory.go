@@ -26,7 +26,7 @@ type material struct {
 	leaf     uint64        // of its wrapping key
 	key      keyengine.Ref // zero if it is unknown
 	checksum uint32        // of the wrapped bytes
-	doomed   bool          // pending deletion, or with an expiry date
+	expiring bool          // pending deletion, or with an expiry date
 }
 
 // inventory lists the key material in a state snapshot.
@@ -79,7 +79,7 @@ func readInventory(snapshot io.Reader) (*inventory, error) {
 		}
 	})
 	for id, m := range v.materials {
-		m.key, m.doomed = owners[id].key, owners[id].doomed
+		m.key, m.expiring = owners[id].key, owners[id].expiring
 		v.materials[id] = m
 	}
 	v.info, v.archived = info, meta.Archived
@@ -129,8 +129,8 @@ func (v *inventory) add(key, value []byte, owners map[materialID]material) error
 		}
 		ref, _ := keyengine.FamilyOfRow(key)
 		for _, id := range member.Held {
-			doomed := isPendingDeletion(&member) || member.ImportOf(id).Expires
-			owners[keyengine.SecretID(ref, &member, id)] = material{key: ref, doomed: doomed}
+			expiring := isPendingDeletion(&member) || member.ImportOf(id).Expires
+			owners[keyengine.SecretID(ref, &member, id)] = material{key: ref, expiring: expiring}
 		}
 	}
 	return nil

@@ -24,12 +24,12 @@ const unknownAccount = "*"
 func (p *PrunePlan) listLosses(ctx context.Context) error {
 	var survivors *inventory
 	if slices.ContainsFunc(p.changes, func(c change) bool { return c.needsBackup }) {
-		survivors, p.Refusal = p.survivors(ctx)
+		survivors, p.Blocker = p.survivors(ctx)
 	}
 	var named []change
 	for _, c := range p.changes {
 		lost := c.materials
-		if c.needsBackup && p.Refusal == nil {
+		if c.needsBackup && p.Blocker == nil {
 			lost = slices.DeleteFunc(lost, func(m material) bool { return survivors.has(m) && p.live.state.has(m) })
 		}
 		if !c.expired && slices.ContainsFunc(lost, func(m material) bool { return m.key == keyengine.Ref{} }) {
@@ -89,7 +89,7 @@ func (p *PrunePlan) readKnownBackups(ctx context.Context) *holdings {
 			h.keys[id] = m.key
 		}
 		if state.info.Sealed() {
-			if !state.info.opensWith(p.live.ring) {
+			if !state.info.decryptsWith(p.live.ring) {
 				h.sealed = append(h.sealed, state)
 			}
 			continue
@@ -122,7 +122,7 @@ func (h *holdings) decryptedBy(r openedRing) []material {
 
 // sealedFor returns the sealed backups that need ring, or another one from before the Region's was replaced.
 func (h *holdings) sealedFor(ring *keyring.Ring) []*inventory {
-	return slices.DeleteFunc(slices.Clone(h.sealed), func(state *inventory) bool { return !state.info.opensWith(ring) })
+	return slices.DeleteFunc(slices.Clone(h.sealed), func(v *inventory) bool { return !v.info.decryptsWith(ring) })
 }
 
 // survivors returns the key material that can still be restored after a prune, which deletes files

@@ -18,8 +18,8 @@ import (
 // because it can change when a volume is mounted again. A file would not do, because a copy can
 // hard-link it, and neither would the data directory itself, whose contents can be exchanged.
 type mark struct {
-	Inode uint64 `json:"inode"`
-	Born  int64  `json:"born,omitempty"` // creation time in Unix nanoseconds; 0 if the file system has none
+	Inode   uint64 `json:"inode"`
+	Created int64  `json:"born,omitempty"` // in Unix nanoseconds; 0 if the file system has none
 	// Changed is the time of the inode's last change. It replaces a missing creation time, at the
 	// price that a recursive chown looks like a copy.
 	Changed int64 `json:"changed"`
@@ -33,7 +33,7 @@ func readMark(dir layout.Dir) (mark, error) {
 	if err := unix.Lstat(path, &stat); err != nil {
 		return mark{}, &os.PathError{Op: "lstat", Path: path, Err: err}
 	}
-	return mark{Inode: stat.Ino, Born: birthTime(path), Changed: stat.Ctim.Nano()}, nil
+	return mark{Inode: stat.Ino, Created: creationTime(path), Changed: stat.Ctim.Nano()}, nil
 }
 
 // Mark returns a text that tells a data directory from its copies. It is empty before the first [Claim].
@@ -42,7 +42,7 @@ func Mark(dir layout.Dir) string {
 	if err != nil {
 		return ""
 	}
-	return fmt.Sprint(m.Inode, cmp.Or(m.Born, m.Changed))
+	return fmt.Sprint(m.Inode, cmp.Or(m.Created, m.Changed))
 }
 
 // isAt reports whether dir has the mark.
@@ -52,8 +52,8 @@ func (m mark) isAt(dir layout.Dir) bool {
 }
 
 func (m mark) matches(other mark) bool {
-	if m.Born != 0 && other.Born != 0 {
-		return m.Inode == other.Inode && m.Born == other.Born
+	if m.Created != 0 && other.Created != 0 {
+		return m.Inode == other.Inode && m.Created == other.Created
 	}
 	return m.Inode == other.Inode && m.Changed == other.Changed
 }

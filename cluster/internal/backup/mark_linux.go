@@ -6,8 +6,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// birthTime returns a file's creation time in Unix nanoseconds, or 0 if it is unknown.
-func birthTime(path string) int64 {
+// creationTime is in Unix nanoseconds, or 0 if it is unknown.
+func creationTime(path string) int64 {
 	var stat unix.Statx_t
 	err := unix.Statx(unix.AT_FDCWD, path, unix.AT_SYMLINK_NOFOLLOW, unix.STATX_BTIME, &stat)
 	if err != nil || stat.Mask&unix.STATX_BTIME == 0 {

@@ -2,5 +2,5 @@
 
 package backup
 
-// birthTime returns 0. On macOS, copying tools preserve the creation time, so it identifies nothing.
-func birthTime(string) int64 { return 0 }
+// creationTime returns 0. On macOS, copying tools preserve the creation time, so it identifies nothing.
+func creationTime(string) int64 { return 0 }

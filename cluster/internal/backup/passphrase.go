@@ -32,7 +32,7 @@ func (m *Manager) newLock(ctx context.Context) (lock *keyring.Lock, unconfirmed 
 		if layout.RegionOf(node) != m.Name {
 			continue
 		}
-		opens, err := passphraseOpens(ctx, string(m.Dir.Node(node)))
+		opens, err := passphraseUnlocks(ctx, string(m.Dir.Node(node)))
 		if opens {
 			return lock, false, nil
 		}
@@ -43,9 +43,9 @@ func (m *Manager) newLock(ctx context.Context) (lock *keyring.Lock, unconfirmed 
 	return lock, true, rejection
 }
 
-// passphraseOpens reports whether the root key in dir is locked with this process's passphrase. It returns an
+// passphraseUnlocks reports whether the root key in dir is locked with this process's passphrase. It returns an
 // error only if it finds one that is locked with a passphrase, and cannot open it.
-func passphraseOpens(ctx context.Context, dir string) (bool, error) {
+func passphraseUnlocks(ctx context.Context, dir string) (bool, error) {
 	note, _ := layout.NodeDir(dir).Ring().Note() // a file that cannot be read confirms nothing
 	if !strings.HasPrefix(note, `{"`+passphraseProvider+`":`) {
 		return false, nil
@@ -54,11 +54,11 @@ func passphraseOpens(ctx context.Context, dir string) (bool, error) {
 	return err == nil, err
 }
 
-// opensLike reports whether the operator can open a key ring that is saved from s, given that they can open old.
-func (s snapshot) opensLike(ctx context.Context, old savedRing) bool {
+// unlocksLike reports whether the operator can open a key ring that is saved from s, given that they can open old.
+func (s snapshot) unlocksLike(ctx context.Context, old savedRing) bool {
 	if !s.unconfirmedLock {
 		return true
 	}
-	opens, _ := passphraseOpens(ctx, old.path)
+	opens, _ := passphraseUnlocks(ctx, old.path)
 	return opens
 }

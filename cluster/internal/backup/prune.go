@@ -32,8 +32,8 @@ type Loss struct {
 // still decrypt deleted keys.
 type PrunePlan struct {
 	Losses []Loss
-	// Refusal is why the plan cannot be applied, or nil. Its deletions then list all keys of each file.
-	Refusal error
+	// Blocker is why the plan cannot be applied, or nil. Its deletions then list all keys of each file.
+	Blocker error
 
 	m        *Manager
 	owner    owner
@@ -99,8 +99,8 @@ func (p *PrunePlan) readRegion(ctx context.Context) (err error) {
 
 // Apply makes the planned changes, backups first, so that no backup outlives its key ring.
 func (p *PrunePlan) Apply(ctx context.Context) error {
-	if p.Refusal != nil {
-		return p.Refusal
+	if p.Blocker != nil {
+		return p.Blocker
 	}
 	for _, c := range p.changes {
 		if err := c.apply(ctx); err != nil {
@@ -158,7 +158,7 @@ func (p *PrunePlan) planRingDir(ctx context.Context, dir string) error {
 		if !ok {
 			continue
 		}
-		isOwnDir := hasOwnRing || (!r.Covering && r.Writer == p.owner.writer() && p.live.opensLike(ctx, r.savedRing))
+		isOwnDir := hasOwnRing || (!r.Covering && r.Writer == p.owner.writer() && p.live.unlocksLike(ctx, r.savedRing))
 		isAncestor := r.name() == p.live.name() && p.live.state.mayContain(r.position)
 		expired := p.expired(r, rings)
 		switch {

@@ -46,11 +46,13 @@ func prune(t *testing.T, c *testCluster, all bool, want ...string) {
 	must(t, wantPlan(t, c, all, want...).Apply(t.Context()))
 }
 
-func wantInherited(t *testing.T, m *Manager, backups, rings int) {
+type fileCounts struct{ backups, rings int }
+
+func wantInherited(t *testing.T, m *Manager, want fileCounts) {
 	t.Helper()
 	got := Catalog{m.Dir}.Report(clusterOf(t, m))
-	if got.InheritedBackups != backups || len(got.InheritedRings) != rings {
-		t.Errorf("got %+v, want %d inherited backups and %d key rings", got, backups, rings)
+	if got.InheritedBackups != want.backups || len(got.InheritedRings) != want.rings {
+		t.Errorf("got %+v, want %d inherited backups and %d key rings", got, want.backups, want.rings)
 	}
 }
 
@@ -81,7 +83,7 @@ func TestPruneExpiresAncestorsFiles(t *testing.T) {
 		}
 
 		own := c.backUp()
-		wantInherited(t, c.Manager, 2, 1)
+		wantInherited(t, c.Manager, fileCounts{backups: 2, rings: 1})
 		wantLost(t, second, rings)
 		wantPlan(t, c, false)
 
@@ -96,7 +98,7 @@ func TestPruneExpiresAncestorsFiles(t *testing.T) {
 		for range 2 { // the second time, another prune has removed the files
 			must(t, plan.Apply(t.Context()))
 		}
-		wantInherited(t, c.Manager, 0, 0)
+		wantInherited(t, c.Manager, fileCounts{})
 		if exists(first) || exists(second) || hasGeneration(t, c.Manager, original.fake.ring.Generation()) {
 			t.Error("a backup or the key ring of the ancestor is left")
 		}
@@ -137,11 +139,11 @@ func TestPruneOfFlatRing(t *testing.T) {
 		c := original.restore("restored", file, rings)
 		c.deleteKey("deleted")
 		wantPlan(t, c, false)
-		wantInherited(t, c.Manager, 0, 1)
+		wantInherited(t, c.Manager, fileCounts{rings: 1})
 
 		c.backUp()
 		prune(t, c, true, "delete key ring of original deleted")
-		wantInherited(t, c.Manager, 0, 0)
+		wantInherited(t, c.Manager, fileCounts{})
 		_, _, err := tryRestore(t, file, NewRings(t.Context(), []string{rings}), "drill")
 		wantError(t, err, "is needed")
 	})
@@ -152,10 +154,10 @@ func TestPruneLeavesOwnAndUnrelatedRings(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		original := newCluster(t, "original", "kept", "deleted")
 		c := original.restore("restored", original.dump(), original.nodeDir())
-		wantInherited(t, c.Manager, 0, 0) // a node's directory is never pruned
+		wantInherited(t, c.Manager, fileCounts{}) // a node's directory is never pruned
 		c.backUp()
 		c.deleteKey("deleted")
-		wantInherited(t, c.Manager, 0, 0)
+		wantInherited(t, c.Manager, fileCounts{})
 		wantPlan(t, c, true, "delete key ring of restored deleted")
 
 		// The operator must learn of an inherited key ring that does not open, but not of another's.
@@ -180,7 +182,7 @@ func TestPruneLeavesOwnAndUnrelatedRings(t *testing.T) {
 				must(t, err)
 				must(t, os.RemoveAll(paths[0]))
 			}
-			wantInherited(t, c.Manager, 0, tc.inherited)
+			wantInherited(t, c.Manager, fileCounts{rings: tc.inherited})
 			wantPlan(t, c, true)
 			c.log.want(t, append([]string{"cannot be found"}, slices.Repeat([]string{"cannot open the key ring"}, tc.inherited)...)...)
 		}
@@ -208,7 +210,7 @@ func TestPruneLeavesOtherRegionsAlone(t *testing.T) {
 	c := newCluster(t, "cluster")
 	writeFile(t, filepath.Join(c.Schedule.To, west+".19990101T000000Z"), emptyState(t, "cluster", west))
 	c.backUp()
-	wantInherited(t, c.Manager, 0, 0)
+	wantInherited(t, c.Manager, fileCounts{})
 	wantPlan(t, c, true)
 }
 
@@ -241,13 +243,13 @@ func TestPruneReplacesRingOfEarlierRelease(t *testing.T) {
 			file := c.dump()
 			c.deleteKey("first")
 			wantLost(t, file, dir)
-			wantInherited(t, c.Manager, 0, 1)
+			wantInherited(t, c.Manager, fileCounts{rings: 1})
 
 			plan := wantPlan(t, c, false, "delete key ring of cluster")
 			if must(t, plan.Apply(t.Context())); !plan.Losses[0].Incomplete {
 				t.Error("the prune claims to know every backup that needs the old ring")
 			}
-			wantInherited(t, c.Manager, 0, 0)
+			wantInherited(t, c.Manager, fileCounts{})
 			wantTopLevelLinked(t, dir)
 			wantLost(t, file, dir, "first")
 		})
@@ -363,7 +365,7 @@ func TestInventoryKnowsOwners(t *testing.T) {
 	must(t, state.add([]byte("f/"+account+"/held"), canonical.Marshal(member), owners))
 	must(t, state.add([]byte("s/"+account+"/cks-1"), canonical.Marshal(store), owners))
 	want := map[materialID]material{
-		keyengine.ScopedSecretID(account, held): {key: keyengine.Ref{Account: account, KeyID: "held"}, doomed: true},
+		keyengine.ScopedSecretID(account, held): {key: keyengine.Ref{Account: account, KeyID: "held"}, expiring: true},
 		credential:                              {key: keyengine.Ref{Account: account, KeyID: "cks-1"}},
 	}
 	if !maps.Equal(owners, want) {
@@ -402,7 +404,7 @@ func TestPruneAfterUpgradeAcceptsEarlierBackup(t *testing.T) {
 		}
 	}
 	must(t, plan.Apply(t.Context()))
-	wantInherited(t, c.Manager, 0, 0)
+	wantInherited(t, c.Manager, fileCounts{})
 	wantLost(t, own, rings)
 }
 

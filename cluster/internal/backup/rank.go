@@ -33,7 +33,7 @@ func HasAllMaterial(ctx context.Context, file, snapshot string) bool {
 		return false
 	}
 	for id, m := range state.materials {
-		cancelled := saved.materials[id].doomed && !m.doomed
+		cancelled := saved.materials[id].expiring && !m.expiring
 		if !saved.has(m) || saved.materials[id].checksum != m.checksum || cancelled {
 			return false
 		}
@@ -50,7 +50,7 @@ func extends(ctx context.Context, file string, b Info) (bool, error) {
 			return false, nil
 		}
 		permanent := func(err error) bool { return errors.Is(err, errOtherHistory) || unusable(err) }
-		_, err = checks.do(ctx, file, "extends "+b.Chain+b.File, permanent, func() (Info, error) {
+		_, err = fileChecks.do(ctx, file, "extends "+b.Chain+b.File, permanent, func() (Info, error) {
 			return Info{}, requireHistory(ctx, file, b)
 		})
 	}
@@ -82,7 +82,7 @@ func requireHistory(ctx context.Context, file string, b Info) error {
 	if err != nil {
 		return err
 	}
-	if !longer.passesThrough(b) {
+	if !longer.hasLastRecordOf(b) {
 		return errOtherHistory
 	}
 	shorter, err := loadInventory(ctx, b.File)
@@ -98,11 +98,11 @@ func requireHistory(ctx context.Context, file string, b Info) error {
 	return nil
 }
 
-// passesThrough reports whether the last record of b, which must not be longer, is in this state's log.
+// hasLastRecordOf reports whether the last record of b, which must not be longer, is in this state's log.
 //
 // The hash chain proves that, unless the record was archived. The archive may be lost together with the nodes, so
 // the logs then count as one unless b follows a later recovery or a reset, or ends after the archived records do.
-func (v *inventory) passesThrough(b Info) bool {
+func (v *inventory) hasLastRecordOf(b Info) bool {
 	switch {
 	case b.Seq == 0:
 		return true

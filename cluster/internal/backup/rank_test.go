@@ -55,7 +55,7 @@ func TestShorterLogNeitherOutranksNorExpires(t *testing.T) {
 		if exists(complete) {
 			t.Error("a backup with the same log has not expired the old one")
 		}
-		wantInherited(t, c.Manager, 0, 0)
+		wantInherited(t, c.Manager, fileCounts{})
 	})
 }
 
@@ -138,7 +138,7 @@ func TestArchivedPositionNeedsNoArchive(t *testing.T) {
 		{Seq: 3, Life: 1, firstAt: 200}:              false, // after a reset
 		{Seq: 3, Life: 1, firstAt: 100, lastAt: 301}: false, // in a clone
 	} {
-		if got := state.passesThrough(b); got != want {
+		if got := state.hasLastRecordOf(b); got != want {
 			t.Errorf("passesThrough(%+v) = %t", b, got)
 		}
 	}

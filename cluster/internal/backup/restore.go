@@ -39,8 +39,8 @@ func (r *Rings) Restore(b Info, to string, o statedb.RewriteOptions) (best Resto
 		return best, err
 	}
 	var (
-		bestSource source   // the ring that produced best
-		nearest    mismatch // the wrong ring that unwrapped the most
+		bestSource source    // the ring that produced best
+		nearest    wrongRing // the one that unwrapped the most
 	)
 	temp := to + ".candidate"
 	for _, candidate := range candidates {
@@ -48,7 +48,7 @@ func (r *Rings) Restore(b Info, to string, o statedb.RewriteOptions) (best Resto
 		if errors.Is(err, rebirth.ErrWrongRing) {
 			firstWrong := nearest.err == nil
 			if firstWrong || restored.Unwrapped > nearest.begun.Unwrapped {
-				nearest = mismatch{source: candidate, begun: restored.Begun, err: err}
+				nearest = wrongRing{source: candidate, begun: restored.Begun, err: err}
 			}
 			continue
 		}
@@ -82,15 +82,15 @@ func (r *Rings) Restore(b Info, to string, o statedb.RewriteOptions) (best Resto
 	return best, nil
 }
 
-// mismatch is a key ring that fails to decrypt some of a backup's key material.
-type mismatch struct {
+// wrongRing is a key ring that fails to decrypt some of a backup's key material.
+type wrongRing struct {
 	source source
 	begun  rebirth.Begun
 	err    error
 }
 
 // restorePartially restores b without the key material that m cannot decrypt, if r.Partial allows it.
-func (r *Rings) restorePartially(b Info, to string, m mismatch, o statedb.RewriteOptions) (Restored, error) {
+func (r *Rings) restorePartially(b Info, to string, m wrongRing, o statedb.RewriteOptions) (Restored, error) {
 	if len(r.unopenedFor(b)) > 0 {
 		m.err = fmt.Errorf("one key ring cannot be opened (%w), and with the others: %w", r.failure[b.Region], m.err)
 	}

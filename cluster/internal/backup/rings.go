@@ -200,10 +200,10 @@ func ringDirs(place, region string) []string {
 	return dirs
 }
 
-// candidates returns the key rings of a backup's cluster and Region, ordered by how close their life
-// (recovery epoch) is to the backup's. Rings from the backup's life or earlier come first, because later
-// rings may have destroyed the wrapping keys of KMS keys that exist only in the backup. Copies of the
-// same ring are merged into one. It is an error if there is none.
+// candidates returns the key rings of a backup's cluster and Region, ordered by how close their life is to the
+// backup's. Rings from the backup's life or earlier come first, because later rings may have destroyed the wrapping
+// keys of KMS keys that exist only in the backup. Copies of the same ring are merged into one. It is an error if there
+// is none.
 func (r *Rings) candidates(b Info) (found []source, err error) {
 	loaded := r.load(b.Region)
 	if b.Sealed() {
@@ -311,7 +311,7 @@ func (r *Rings) Settings(backups ...Info) (*layout.Cluster, layout.Files) {
 
 // savedAfter reports whether s has a later cluster.json than other. Both must have one.
 func (s source) savedAfter(other source) bool {
-	return cmp.Or(cmp.Compare(lives(s.cluster), lives(other.cluster)), s.Last.Compare(other.Last)) > 0
+	return cmp.Or(cmp.Compare(sumOfLives(s.cluster), sumOfLives(other.cluster)), s.Last.Compare(other.Last)) > 0
 }
 
 // covers reports whether at least one backup was taken from cluster c, and every backup belongs to
@@ -327,9 +327,8 @@ func BelongsTo(b Info, c *layout.Cluster) bool {
 	return ok && (b.ClusterID == c.ID || slices.Contains(c.RestoredFrom, b.ClusterID))
 }
 
-// lives returns the sum of the Regions' lives (recovery epochs). The sum grows with every recovery,
-// so it orders the versions of a cluster.json.
-func lives(c *layout.Cluster) (sum uint64) {
+// sumOfLives grows with every recovery, so it orders the versions of a cluster.json.
+func sumOfLives(c *layout.Cluster) (sum uint64) {
 	for _, r := range c.Regions {
 		sum += r.Life
 	}

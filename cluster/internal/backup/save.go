@@ -95,7 +95,7 @@ func (m *Manager) replaces(ctx context.Context, o owner, live snapshot, old save
 	if !ok || slices.ContainsFunc(index, func(listed material) bool { return !live.decrypts(listed) }) {
 		return false
 	}
-	if !live.opensLike(ctx, old) {
+	if !live.unlocksLike(ctx, old) {
 		m.Logf("warning: %s is kept, because it is not locked with this passphrase, "+
 			"and %s has no node on this machine to confirm the passphrase", old.path, m.Name)
 		return false

@@ -280,7 +280,7 @@ func TestDeletedKeyStaysUntilItsBackupsExpire(t *testing.T) {
 				time.Sleep(40 * time.Minute)
 				c.backUp() // the first backup expires, but the second has the key too
 				wantLost(t, file, rings)
-				wantInherited(t, c.Manager, 0, 0)
+				wantInherited(t, c.Manager, fileCounts{})
 
 				time.Sleep(40 * time.Minute)
 				c.backUp()

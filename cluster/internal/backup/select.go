@@ -30,7 +30,7 @@ type Selection struct {
 type AmbiguousError struct {
 	Place   string
 	choices []alternative
-	unread  error // why a file that may be of another history cannot be read
+	readErr error // why a file that may be of another history cannot be read
 }
 
 // alternative is one backup for each Region of a history.
@@ -46,8 +46,8 @@ func (e *AmbiguousError) Error() string {
 // Explain returns the error's text, given a function that returns the command for a choice of files.
 func (e *AmbiguousError) Explain(command func(files []string) string) string {
 	var text strings.Builder
-	if e.unread != nil {
-		fmt.Fprintf(&text, "%s has a file that may be the better backup, but cannot be read (%v).", e.Place, e.unread)
+	if e.readErr != nil {
+		fmt.Fprintf(&text, "%s has a file that may be the better backup, but cannot be read (%v).", e.Place, e.readErr)
 	} else {
 		fmt.Fprintf(&text, "%s has backups of several clusters or histories, as after a restore, a recovery, a reset "+
 			"or a copy.", e.Place)
@@ -101,7 +101,7 @@ func (r *Rings) Select(name string, s Selection) (chosen []Info, skipped map[str
 	if len(chosen) == 0 {
 		return nil, nil, usagef("%s has no usable backup", name)
 	}
-	if sets := search.alternatives(); len(sets) > 1 || search.unread != nil {
+	if sets := search.alternatives(); len(sets) > 1 || search.readErr != nil {
 		return nil, nil, UsageError{search.ambiguity(name, sets)}
 	}
 	return chosen, search.skipped, nil
@@ -122,7 +122,7 @@ type search struct {
 	histories []*history // in the order of their first files
 	skipped   map[string]error
 	warned    map[string]bool // by reason
-	unread    error           // the first failure to read a file that follows a usable one of its Region
+	readErr   error           // the first failure to read a file that follows a usable one of its Region
 }
 
 // run adds the files, which come newest first.
@@ -139,7 +139,7 @@ func (s *search) run(entries []entry) error {
 		if !slices.ContainsFunc(s.histories, mayBeOfRegion) || s.rings.ctx.Err() != nil {
 			return err
 		}
-		s.unread = cmp.Or(s.unread, err)
+		s.readErr = cmp.Or(s.readErr, err)
 	}
 	return nil
 }
@@ -244,7 +244,7 @@ func (h *history) includes(ctx context.Context, b Info) (included bool, err erro
 			return false, err
 		}
 	}
-	return h.state.passesThrough(b), nil
+	return h.state.hasLastRecordOf(b), nil
 }
 
 func (h *history) load(ctx context.Context) error {
@@ -284,7 +284,7 @@ func (s *search) alternatives() (sets [][]*history) {
 
 // ambiguity describes each set of histories by what tells it from the others.
 func (s *search) ambiguity(place string, sets [][]*history) *AmbiguousError {
-	e := &AmbiguousError{Place: place, unread: s.unread}
+	e := &AmbiguousError{Place: place, readErr: s.readErr}
 	for _, set := range sets {
 		var files, regions []string
 		slices.SortFunc(set, func(a, b *history) int { return cmp.Compare(a.Region, b.Region) })

@@ -88,7 +88,7 @@ func readSuccession(dir layout.Dir, c *layout.Cluster) (s succession, err error)
 		s.renewAsCopy()
 	case s.isCopyAt(dir):
 		s.renewAsCopy()
-	case s.leavesFor(to, keyring):
+	case s.dropsLocation(to, keyring):
 		s.renew()
 	}
 	s.unsaved = s.unsaved || s.Path != string(dir) || s.To != to || s.Keyring != keyring
@@ -115,17 +115,17 @@ func locations(c *layout.Cluster) (to, keyring string) {
 	return strings.TrimRight(c.Backups.To, "/"), c.Backups.Keyring
 }
 
-// leavesFor reports whether the given locations replace or remove one of the tenure's.
-func (t tenure) leavesFor(to, keyring string) bool {
+// dropsLocation reports whether the given locations replace or remove one of the tenure's.
+func (t tenure) dropsLocation(to, keyring string) bool {
 	return (t.To != "" && t.To != to) || (t.Keyring != "" && t.Keyring != keyring)
 }
 
 // isCopyAt reports whether dir is a copy of the tenure's data directory. A snapshot of a file system
 // has the original's mark, and shows only while the original is at its path.
-func (t tenure) isCopyAt(dir layout.Dir) bool { return !t.Mark.isAt(dir) || t.existsBeside(dir) }
+func (t tenure) isCopyAt(dir layout.Dir) bool { return !t.Mark.isAt(dir) || t.existsElsewhere(dir) }
 
-// existsBeside reports whether the tenure's data directory is still at its path, and is not dir.
-func (t tenure) existsBeside(dir layout.Dir) bool {
+// existsElsewhere reports whether the tenure's data directory is still at its path, and is not dir.
+func (t tenure) existsElsewhere(dir layout.Dir) bool {
 	original := layout.Dir(t.Path)
 	return t.Mark.isAt(original) && !sameFile(markDir(original), markDir(dir))
 }
@@ -228,7 +228,7 @@ func Claim(dir layout.Dir, logf Logf) error {
 func (c Catalog) Adopt(force bool) (backups int, err error) {
 	_, err = updateSuccession(c.Dir, func(s *succession, cluster *layout.Cluster) error {
 		for _, p := range s.Predecessors {
-			if !force && !p.adopted() && p.existsBeside(c.Dir) {
+			if !force && !p.adopted() && p.existsElsewhere(c.Dir) {
 				return usagef("the original data directory %s still exists, and its backups would expire here: "+
 					"remove it first, or add --force if it will never run again", p.Path)
 			}

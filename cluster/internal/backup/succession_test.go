@@ -98,7 +98,7 @@ func TestWhichDirectoryStaysTheOwner(t *testing.T) {
 		}},
 		"copied to a reused inode": {move: func(t *testing.T, dir, _ string) string {
 			editRecord(t, dir, func(s *succession) {
-				s.Mark.Born /= 2
+				s.Mark.Created /= 2
 				s.Mark.Changed /= 2
 			})
 			return dir
@@ -109,7 +109,7 @@ func TestWhichDirectoryStaysTheOwner(t *testing.T) {
 			s.Mark, err = readMark(layout.Dir(dir))
 			must(t, err)
 			// A test cannot give two directories the same mark, so this checks the second condition alone.
-			if !s.existsBeside(layout.Dir(copyTo(t, dir, free))) || s.existsBeside(layout.Dir(dir)) {
+			if !s.existsElsewhere(layout.Dir(copyTo(t, dir, free))) || s.existsElsewhere(layout.Dir(dir)) {
 				t.Error("the original is not told from its snapshot")
 			}
 			return free
@@ -193,7 +193,7 @@ func TestAdoption(t *testing.T) {
 		must(t, Claim(c.Dir, c.Logf))
 		c.deleteKey("earlier")
 		c.backUp()
-		wantInherited(t, c.Manager, 1, 2)
+		wantInherited(t, c.Manager, fileCounts{backups: 1, rings: 2})
 		_, err := Catalog{c.Dir}.Adopt(false)
 		wantError(t, err, string(original.Dir), "--force")
 
@@ -202,7 +202,7 @@ func TestAdoption(t *testing.T) {
 		if must(t, err); backups != 1 {
 			t.Errorf("adopted %d backups, want 1", backups)
 		}
-		wantInherited(t, c.Manager, 0, 2)
+		wantInherited(t, c.Manager, fileCounts{rings: 2})
 		wantLost(t, file, manual)
 		wantLost(t, file, c.Schedule.Keyring)
 

@@ -31,7 +31,7 @@ type Survey struct {
 
 // Family is what a Region knows of a multi-Region key.
 type Family struct {
-	Live        bool           // the Region has the key
+	Exists      bool
 	Creating    bool           // the key has yet to arrive whole
 	Incarnation family.Version // of the Region's own member, even if that is deleted
 	Members     []family.Member
@@ -64,7 +64,7 @@ func SurveyState(state rows.Reader, region string) Survey {
 		}
 		if member.Shared.Multi {
 			s.Families[ref] = Family{
-				Live:        member.Live(),
+				Exists:      member.Live(),
 				Creating:    member.State == family.Creating,
 				Incarnation: member.Inc,
 				Members:     member.Shared.Members,
@@ -74,11 +74,11 @@ func SurveyState(state rows.Reader, region string) Survey {
 	return s
 }
 
-// Regains reports whether the Region will get a key back from a peer, whose key record lists it with the given
+// RegainsFromPeer reports whether the Region will get a key back from a peer, whose key record lists it with the given
 // incarnation.
-func (s Survey) Regains(ref keyengine.Ref, incarnation string) bool {
+func (s Survey) RegainsFromPeer(ref keyengine.Ref, incarnation string) bool {
 	own, known := s.Families[ref]
-	return !known || own.Creating || (!own.Live && own.Incarnation.String() != incarnation)
+	return !known || own.Creating || (!own.Exists && own.Incarnation.String() != incarnation)
 }
 
 // KeyARNs returns the ARNs of a Region's keys, sorted and without duplicates.

@@ -62,7 +62,7 @@ func runTrial(
 	ctx, cancel := context.WithTimeout(ctx, SnapshotTimeout)
 	defer cancel()
 	return restore(ctx, filepath.Join(temp, "state"), statedb.RewriteOptions{
-		Domain: rebirth.Domain(b.Region), // the logic that replays the Region's event log
+		Domain: rebirth.Domain(b.Region),
 		Check:  func() error { return errors.Join(ctx.Err(), requireFree(reserve)) },
 	})
 }

@@ -86,7 +86,7 @@ var explainers = map[string]explainer{
 	kmsapi.InvalidCiphertextException:   (*failure).invalidCiphertext,
 	kmsapi.IncorrectKeyException:        (*failure).incorrectKey,
 	kmsapi.KMSInvalidSignatureException: (*failure).invalidSignature,
-	kmsapi.KMSInvalidMacException: always(
+	kmsapi.KMSInvalidMacException: fixedText(
 		"The MAC was generated for another message or with another key, or it was altered or is still encoded.",
 		"Pass the exact bytes of the message and of GenerateMac's Mac, with the same key or one of its replicas.",
 	),
@@ -104,64 +104,64 @@ var explainers = map[string]explainer{
 
 	kmsapi.KMSInternalException: (*failure).unavailable,
 	"InternalFailure":           (*failure).unavailable,
-	kmsapi.ThrottlingException: always(
+	kmsapi.ThrottlingException: fixedText(
 		"No fault rule throttled the request: it exceeded a request quota, or a queue of the server was full.",
 		"Retry with backoff. `meridian throttle` shows the quotas.",
 	),
-	kmsapi.DependencyTimeoutException: always(
+	kmsapi.DependencyTimeoutException: fixedText(
 		"Something that the request needs took too long, such as the generation of an RSA key on a busy machine.",
 		"Retry. A seed file can create RSA keys beforehand.",
 	),
-	kmsapi.UnknownOperationException: always(
+	kmsapi.UnknownOperationException: fixedText(
 		"The header X-Amz-Target names no operation of KMS, or the request is not a POST.",
 		"Check the operation's name, and that only clients of KMS and STS use this endpoint.",
 	),
-	kmsapi.SerializationException: always(
+	kmsapi.SerializationException: fixedText(
 		"The request's body is not the JSON that the operation takes.",
 		"Send one JSON object, with binary values in base64.",
 	),
 
-	kmsapi.ConflictException: always("",
+	kmsapi.ConflictException: fixedText("",
 		"Wait until the change that the message names has ended. GetKeyRotationStatus shows a rotation in progress."),
-	kmsapi.InvalidAliasNameException: always("",
+	kmsapi.InvalidAliasNameException: fixedText("",
 		"Use alias/ followed by letters, digits, slashes, underscores and hyphens."),
-	kmsapi.InvalidMarkerException: always(
+	kmsapi.InvalidMarkerException: fixedText(
 		"The Marker is not one that this list returned.",
 		"Pass the NextMarker of the previous page unchanged, with the same operation and key.",
 	),
-	kmsapi.InvalidGrantIdException: always("", "Pass the GrantId that CreateGrant returned, not its GrantToken."),
-	kmsapi.InvalidGrantTokenException: always(
+	kmsapi.InvalidGrantIdException: fixedText("", "Pass the GrantId that CreateGrant returned, not its GrantToken."),
+	kmsapi.InvalidGrantTokenException: fixedText(
 		"A grant token was altered, is a grant's ID, or was not issued by this server.",
 		"Pass the GrantToken that CreateGrant returned, unchanged.",
 	),
-	kmsapi.InvalidImportTokenException: always(
+	kmsapi.InvalidImportTokenException: fixedText(
 		"The import token was altered or is still encoded, or it was issued for another key or in another Region.",
 		importAgain,
 	),
-	kmsapi.ExpiredImportTokenException: always(
+	kmsapi.ExpiredImportTokenException: fixedText(
 		"An import token lasts 24 hours of Region time, which `meridian clock advance` also moves.", importAgain,
 	),
-	kmsapi.IncorrectKeyMaterialException: always(
+	kmsapi.IncorrectKeyMaterialException: fixedText(
 		"A key accepts only its own key material again, and a replica only material that its primary has.",
 		"Import the same bytes as before. Import new material into the primary first, as NEW_KEY_MATERIAL.",
 	),
 
-	kmsapi.CustomKeyStoreNotFoundException: always(
+	kmsapi.CustomKeyStoreNotFoundException: fixedText(
 		"A custom key store belongs to one account and one Region.",
 		"Find its ID with DescribeCustomKeyStores, in the Region of the request.",
 	),
-	kmsapi.CustomKeyStoreInvalidStateException: always("",
+	kmsapi.CustomKeyStoreInvalidStateException: fixedText("",
 		"Read ConnectionState and ConnectionErrorCode with DescribeCustomKeyStores. "+
 			"Its keys need a connected store, and its deletion a disconnected one."),
-	kmsapi.CustomKeyStoreHasCMKsException: always("",
+	kmsapi.CustomKeyStoreHasCMKsException: fixedText("",
 		"Schedule the deletion of its keys, and let the waiting period pass, as with `meridian clock advance 30d`."),
 }
 
 const importAgain = "Call GetParametersForImport for this key in this Region, " +
 	"and use the public key and the token of that one response."
 
-// always returns an explainer for an error code whose explanation does not depend on the request.
-func always(cause, next string) explainer {
+// fixedText returns an explainer for an error code whose explanation does not depend on the request.
+func fixedText(cause, next string) explainer {
 	return func(*failure, context.Context) Explanation { return Explanation{Cause: cause, Next: next} }
 }
 

@@ -224,7 +224,7 @@ func (f *failure) denied(ctx context.Context) Explanation {
 	}
 
 	if err != nil || d.Check != kmsapi.CheckKey {
-		return Explanation{Next: permit(d)}
+		return Explanation{Next: allowAdvice(d)}
 	}
 
 	var e Explanation
@@ -237,7 +237,7 @@ func (f *failure) denied(ctx context.Context) Explanation {
 		e = because("The key's policy, grants, tags and aliases in %s are its own: they are not replicated.",
 			key.Region)
 	}
-	return e.then("%s", permit(d))
+	return e.then("%s", allowAdvice(d))
 }
 
 func isAWSManaged(s *adminapi.KeyState) bool {
@@ -246,8 +246,8 @@ func isAWSManaged(s *adminapi.KeyState) bool {
 	})
 }
 
-// permit returns the step that would allow a denied request.
-func permit(d *kmsapi.Denial) string {
+// allowAdvice returns the step that would allow a denied request.
+func allowAdvice(d *kmsapi.Denial) string {
 	switch {
 	case d.Check == kmsapi.CheckReplica, d.Check == kmsapi.CheckPrimary:
 		return "Allow the request in the target Region too, which makes its own check."

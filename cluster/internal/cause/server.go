@@ -78,10 +78,10 @@ func (f *failure) faultsInRegion() (texts []string) {
 const useEnv = "`meridian env` prints credentials that work."
 
 var (
-	expiredToken = always("The session or the web identity token has expired, by the machine's clock.",
+	expiredToken = fixedText("The session or the web identity token has expired, by the machine's clock.",
 		"Get new credentials, as with AssumeRole, or let the SDK refresh them.")
-	unsigned           = always("The request has no signature.", "Give the client credentials. "+useEnv)
-	malformedSignature = always(
+	unsigned           = fixedText("The request has no signature.", "Give the client credentials. "+useEnv)
+	malformedSignature = fixedText(
 		"The Authorization header, or the query of a presigned URL, is malformed or lacks a part of the signature.",
 		"Sign with an AWS SDK, and check that the access key and the Region are neither empty nor quoted.",
 	)

@@ -52,7 +52,7 @@ func (c *Client) mergeAuditLogs(ctx context.Context, q AuditQuery, show func(*au
 	tail := auditTail{
 		client:         trackingClient{Client: *c},
 		regions:        q.Regions,
-		mention:        q.mention(),
+		substring:      q.mention(),
 		downloadFailed: map[string]bool{},
 	}
 	defer tail.close()

@@ -34,10 +34,10 @@ func TestAuditMergesNodeLogs(t *testing.T) {
 		}
 		logs = append(logs, l)
 	}
-	call := func(l *audit.Log, fault *kmsapi.Error) {
+	call := func(l *audit.Log, apiErr *kmsapi.Error) {
 		now++
 		l.Note(audit.Call{
-			Operation: op, Input: op.New(), At: now, Fault: fault,
+			Operation: op, Input: op.New(), At: now, Fault: apiErr,
 			Call: &kmsapi.Call{RequestID: fmt.Sprint(now), Caller: kmsapi.Principal{Account: "111122223333"}},
 		})
 	}

@@ -20,10 +20,10 @@ const auditPoll = 100 * time.Millisecond
 
 // An auditTail reads the audit logs of a changing set of nodes.
 type auditTail struct {
-	client  trackingClient
-	regions []string // empty means all, including later ones
-	mention string   // a text that every wanted record contains; may be empty
-	logs    []*auditLog
+	client    trackingClient
+	regions   []string // empty means all, including later ones
+	substring string   // of every wanted record; may be empty
+	logs      []*auditLog
 	// downloadFailed has the Regions in which the last download from a node on another host failed.
 	downloadFailed map[string]bool
 }
@@ -134,7 +134,7 @@ func (t *auditTail) logAt(path string) (*auditLog, error) {
 			return log, dir.Close()
 		}
 	}
-	log := &auditLog{dir: dir, identity: identity, filter: lineFilter{mention: []byte(t.mention)}}
+	log := &auditLog{dir: dir, identity: identity, filter: lineFilter{mention: []byte(t.substring)}}
 	t.logs = append(t.logs, log)
 	return log, nil
 }

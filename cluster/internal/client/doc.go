@@ -3,7 +3,7 @@
 //
 // Most queries go to all Regions concurrently. Some need the Region's Raft leader, and others fall
 // back to another node. A Region that does not respond is called silent, and is listed next to the
-// partial result.
+// partial result. A Region's life is its recovery epoch, which each recovery increases.
 //
 //	c, err := client.Open(".meridian", note)
 //	lags, silent := c.Lag(ctx)

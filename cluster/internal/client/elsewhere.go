@@ -13,12 +13,12 @@ import (
 	"github.com/meridian-kms/meridian/region/adminapi/storedkey"
 )
 
-// elsewhereTimeout limits the search of [Client.RegionsWith], which is only a hint.
-const elsewhereTimeout = 3 * time.Second
+// regionSearchTimeout limits the search of [Client.RegionsWith], which is only a hint.
+const regionSearchTimeout = 3 * time.Second
 
 // RegionsWith returns the Regions in which an account has a key ID or an alias name, and those that do not respond.
 func (c *Client) RegionsWith(ctx context.Context, account, id string) (regions, silent []string) {
-	ctx, cancel := context.WithTimeout(ctx, elsewhereTimeout)
+	ctx, cancel := context.WithTimeout(ctx, regionSearchTimeout)
 	defer cancel()
 	query := storedkey.Query{Names: []storedkey.Name{{Account: account, ID: id}}}
 	results := make([]*storedkey.Result, len(c.File.Regions))

@@ -19,7 +19,7 @@ const sourceCheckInterval = time.Second
 //
 // A leader that is isolated or paused keeps its stream open, but gets no more events. So the tail does not wait for
 // the stream to break: it keeps choosing the best node, and moves when the choice changes. Nodes stream only
-// committed records, so within one life (recovery epoch), a position means the same on all of them.
+// committed records, so within one life, a position means the same on all of them.
 type eventTail struct {
 	client trackingClient
 	region string

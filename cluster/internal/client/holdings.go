@@ -16,8 +16,8 @@ const holdingsTimeout = time.Minute
 
 // Holdings is the key inventory of the Regions that responded.
 type Holdings struct {
-	States []adminapi.KeyState        // one per multi-Region key and Region
-	Rests  []adminapi.HoldingsSummary // one summary of the remaining keys per Region
+	States     []adminapi.KeyState        // one per multi-Region key and Region
+	Remainders []adminapi.HoldingsSummary // one summary of the remaining keys per Region
 }
 
 var errTruncated = errors.New("the node's response was truncated")
@@ -77,7 +77,7 @@ func (c *Client) collectHoldings(
 	responses, silent, _ := queryRegions(ctx, regions, c.anyNode, holdingsTimeout, collect)
 	for _, h := range responses {
 		all.States = append(all.States, h.States...)
-		all.Rests = append(all.Rests, h.Rests...)
+		all.Remainders = append(all.Remainders, h.Remainders...)
 	}
 	return all, silent
 }
@@ -90,10 +90,10 @@ func holdingsOf(lines keyLines) (h Holdings, err error) {
 		case line.Key != nil:
 			h.States = append(h.States, *line.Key)
 		case line.Rest != nil:
-			h.Rests = append(h.Rests, *line.Rest)
+			h.Remainders = append(h.Remainders, *line.Rest)
 		}
 	}
-	if len(h.Rests) != 1 {
+	if len(h.Remainders) != 1 {
 		return Holdings{}, errTruncated
 	}
 	return h, nil

@@ -85,7 +85,7 @@ func (in *Inspection) Follow(ctx context.Context, show func(protocol.Report, err
 	}
 }
 
-// readRegion reads the new records of one Region's event log. If the Region's life (recovery epoch)
+// readRegion reads the new records of one Region's event log. If the Region's life
 // has increased, its log may have been cut short, so all logs are reread from the start.
 func (in *Inspection) readRegion(ctx context.Context, r *layout.Region) error {
 	node, err := in.client.anyNode(ctx, r)
@@ -108,7 +108,7 @@ func (in *Inspection) readRegion(ctx context.Context, r *layout.Region) error {
 
 // feedAuditor streams a node's unread log records to the invariant checker. It marks the Region's
 // log as complete only if the node is the leader, because a follower may lag. After a recovery, the log must also
-// show the new life (recovery epoch), which is the checker's only evidence that records were lost.
+// show the new life, which is the checker's only evidence that records were lost.
 func (in *Inspection) feedAuditor(ctx context.Context, node *adminapi.Client, s adminapi.Status) error {
 	in.auditor.Begin(s.Region)
 	for record, err := range node.Records(ctx, in.auditor.Next(s.Region)) {

@@ -200,7 +200,7 @@ func (c *Client) AwaitKeyConverged(ctx context.Context, key KeyName) (lags view.
 	if counted, _, err := c.KeyLags(ctx, &key); err == nil {
 		lags = counted
 	}
-	reason := cmp.Or(lags.Missing(silent), unconfirmed) // what is still missing, or else a generic text
+	reason := cmp.Or(lags.WhyUnconverged(silent), unconfirmed) // what is still missing, or else a generic text
 	return lags, fmt.Errorf("%w: key %s has not converged: %s", ErrUnknown, key.ID, reason)
 }
 

@@ -51,7 +51,7 @@ func (c *Client) AwaitConverged(ctx context.Context) (view.Lags, error) {
 		round = (&reporter{client: c}).poll(context.WithoutCancel(ctx), nil)
 	}
 	lags := c.linksOf(round)
-	reason := cmp.Or(lags.Missing(round.Silent()), unconfirmed)
+	reason := cmp.Or(lags.WhyUnconverged(round.Silent()), unconfirmed)
 	return lags, fmt.Errorf("%w: %w: %s", ErrUnknown, converge.ErrNotConverged, reason)
 }
 

@@ -104,11 +104,11 @@ func (c *Client) downloadProcessLogs(ctx context.Context, nodes []string) error 
 
 // logReader tails one node's log file.
 type logReader struct {
-	node, path string
-	file       *os.File
-	buf        *bufio.Reader
-	part       string // incomplete last line, kept until its newline arrives
-	time       string // most recent timestamp seen
+	node, path  string
+	file        *os.File
+	buf         *bufio.Reader
+	partialLine string // kept until its newline arrives
+	time        string // most recent timestamp seen
 }
 
 // read returns the complete lines appended to a node's log file since the previous call. An incomplete last
@@ -127,19 +127,19 @@ func (r *logReader) read() (lines []Line, err error) {
 	if r.truncated() { // the log reached its size limit and was cut, so start again from the top
 		_, _ = r.file.Seek(0, io.SeekStart)
 		r.buf.Reset(r.file)
-		r.part = ""
+		r.partialLine = ""
 	}
 	for {
 		chunk, err := r.buf.ReadSlice('\n')
-		r.part += string(chunk)
+		r.partialLine += string(chunk)
 		if errors.Is(err, io.EOF) {
 			return lines, nil
 		}
 		if err != nil && !errors.Is(err, bufio.ErrBufferFull) { // a line longer than the buffer is split
 			return lines, err
 		}
-		text := strings.TrimSuffix(r.part, "\n")
-		r.part = ""
+		text := strings.TrimSuffix(r.partialLine, "\n")
+		r.partialLine = ""
 		if t := parseTimestamp(text); t != "" { // a line without one sorts with the line before it
 			r.time = t
 		}

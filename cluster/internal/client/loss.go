@@ -29,7 +29,7 @@ func (c *Client) Loss(
 	}
 	held, silent := c.Holdings(ctx)
 	single := map[string]int{}
-	for _, r := range held.Rests {
+	for _, r := range held.Remainders {
 		single[r.Region] = r.SingleRegion
 	}
 	return view.LossesOf(regions, c.File.Names(), silent, held.States, single), silent, nil

@@ -243,8 +243,8 @@ func (c *Client) Call(ctx context.Context, region, account, operation string, in
 
 // IsAPIError reports whether err is a KMS API error with the given code.
 func IsAPIError(err error, code string) bool {
-	var fault *adminapi.Fault
-	return errors.As(err, &fault) && fault.Code == code
+	var apiErr *adminapi.Fault
+	return errors.As(err, &apiErr) && apiErr.Code == code
 }
 
 // Backoff is an exponential backoff for polling loops. The delay grows from 0.5 ms to at most 50 ms

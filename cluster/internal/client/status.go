@@ -183,7 +183,7 @@ func (c *Client) regionStatus(ctx context.Context, r *layout.Region) view.Region
 	s := view.RegionStatus{
 		Region:   r.Name,
 		Endpoint: "http://" + c.File.RegionAddr(r),
-		Awaited:  r.Awaits, // planned nodes whose hosts have not joined yet
+		Awaited:  r.Awaits,
 	}
 	s.Leader, s.Term = c.leaderOf(r, statuses)
 	s.RecentElections = recentElections(statuses)
@@ -217,12 +217,12 @@ func (c *Client) regionStatus(ctx context.Context, r *layout.Region) view.Region
 			node.IdentityError = reported.Identity.Error
 			node.Version = reported.Version
 			node.BuildID = reported.BuildID
-			node.KnownLevel = reported.KnownLevel // the newest format version that its binary supports
+			node.KnownLevel = reported.KnownLevel
 			if n.Name == s.Leader {
-				s.Undestroyed = reported.Undestroyed // deleted key material that some node could still decrypt
+				s.Undestroyed = reported.Undestroyed
 				s.WritesBlocked = reported.WritesBlocked
 			}
-			s.Life = max(s.Life, reported.Life) // the recovery epoch
+			s.Life = max(s.Life, reported.Life)
 			s.FeatureLevel = max(s.FeatureLevel, reported.FeatureLevel)
 			if s.Leader != "" && n.Name != s.Leader && reported.Role == adminapi.Leader {
 				node.Role = adminapi.Follower // a deposed leader that has not seen the newer term yet

@@ -86,8 +86,8 @@ func (c *Client) addVerdict(n *view.NodeStatus, v survivor.Verdict, inaccessible
 	n.NeedsKeyRing = v.NeedsRing
 	if inaccessible != nil {
 		n.Inaccessible = inaccessible.Error()
-		if remedy := fileerr.Remedy(inaccessible); remedy != "" {
-			n.Inaccessible += "; " + remedy
+		if fix := fileerr.Remedy(inaccessible); fix != "" {
+			n.Inaccessible += "; " + fix
 		}
 	}
 	if c.storageExitCode(*n) == 0 {

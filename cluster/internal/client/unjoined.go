@@ -39,11 +39,11 @@ func (c *Client) Voters(ctx context.Context, r *layout.Region) (v Voters) {
 // markUnjoined compares the nodes of a Region with its Raft group, if that is known. A removal or replacement changes
 // the group before it updates cluster.json, and an addition does so afterwards.
 func (c *Client) markUnjoined(ctx context.Context, s *view.RegionStatus) {
-	witness := c.membershipWitness(ctx, s)
-	if witness == "" {
+	source := c.latestConfigNode(ctx, s)
+	if source == "" {
 		return
 	}
-	node, err := adminapi.Connect(c.Network, c.Dir, witness)
+	node, err := adminapi.Connect(c.Network, c.Dir, source)
 	if err != nil {
 		return
 	}
@@ -68,10 +68,10 @@ func (c *Client) markUnjoined(ctx context.Context, s *view.RegionStatus) {
 	}
 }
 
-// membershipWitness returns the node that has the latest Raft configuration: the leader, or else the node with the
+// latestConfigNode returns the node that has the latest Raft configuration: the leader, or else the node with the
 // longest log, which is the one that an election would choose. It returns "" while a node that may have a longer log
 // can still be brought to respond. Until then, cluster.json stands in, and the advice is to start that node.
-func (c *Client) membershipWitness(ctx context.Context, s *view.RegionStatus) (name string) {
+func (c *Client) latestConfigNode(ctx context.Context, s *view.RegionStatus) (name string) {
 	if slices.ContainsFunc(s.Nodes, func(n view.NodeStatus) bool { return n.Name == s.Leader && !n.Unresponsive }) {
 		return s.Leader
 	}

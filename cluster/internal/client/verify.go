@@ -239,7 +239,7 @@ func (c *verifier) verifyNode(
 		Digest:   replay.Digest.String(), // of the replayed state
 		Stored:   replay.Stored.String(), // the digest of the stored state
 		ChainOK:  replay.ChainOK,
-		Life:     replay.Life, // the Region's recovery epoch
+		Life:     replay.Life,
 		Findings: replay.Findings,
 		Chain:    hex.EncodeToString(replay.Meta.Chain[:]),
 	}

@@ -36,7 +36,7 @@ var partitions = map[string]partition{
 // kmsHost captures the Region and the DNS suffix of a regional KMS host name.
 var kmsHost = regexp.MustCompile(`^kms(?:-fips)?\.([a-z]{2,}(?:-[a-z]+)+-\d+)\.(.+)$`)
 
-// OfAWS returns the Region of an AWS endpoint, or "" if the endpoint does not belong to AWS.
+// OfAWS returns "" if the endpoint does not belong to AWS.
 func (e Endpoint) OfAWS() string {
 	u, err := url.Parse(e.URL)
 	if err != nil {
@@ -51,12 +51,12 @@ func (e Endpoint) OfAWS() string {
 
 // CheckRegions rejects malformed Region names and, for an AWS endpoint, Regions of another partition.
 func (e Endpoint) CheckRegions(regions []string) error {
-	home := e.OfAWS()
+	awsRegion := e.OfAWS()
 	for _, region := range regions {
 		if !arn.ValidRegion(region) {
 			return fmt.Errorf("%.40q is not a Region name such as us-east-1", region)
 		}
-		if want, got := arn.PartitionOf(home), arn.PartitionOf(region); home != "" && got != want {
+		if want, got := arn.PartitionOf(awsRegion), arn.PartitionOf(region); awsRegion != "" && got != want {
 			return fmt.Errorf("%s is in partition %s, but the endpoint is in %s: use one partition at a time",
 				region, got, want)
 		}
@@ -67,8 +67,8 @@ func (e Endpoint) CheckRegions(regions []string) error {
 // url returns the address that serves region.
 func (e Endpoint) url(region string) string {
 	address := strings.TrimSuffix(e.URL, "/")
-	if home := e.OfAWS(); home != "" {
-		return strings.Replace(address, home, region, 1)
+	if awsRegion := e.OfAWS(); awsRegion != "" {
+		return strings.Replace(address, awsRegion, region, 1)
 	}
 	return address
 }
@@ -76,10 +76,10 @@ func (e Endpoint) url(region string) string {
 // defaultRegions returns the Regions to try if the user names none. For an AWS endpoint they are
 // its own Region, followed by others of the same partition.
 func (e Endpoint) defaultRegions() []string {
-	home := e.OfAWS()
-	regions := slices.Clone(partitions[arn.PartitionOf(home)].regions)
-	if home == "" {
+	awsRegion := e.OfAWS()
+	regions := slices.Clone(partitions[arn.PartitionOf(awsRegion)].regions)
+	if awsRegion == "" {
 		return regions
 	}
-	return append([]string{home}, slices.DeleteFunc(regions, func(r string) bool { return r == home })...)
+	return append([]string{awsRegion}, slices.DeleteFunc(regions, func(r string) bool { return r == awsRegion })...)
 }

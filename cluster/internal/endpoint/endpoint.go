@@ -264,12 +264,12 @@ const maxPages = 10_000
 // APIError is an error response to a request.
 type APIError struct {
 	Operation, Region string
-	Answer            Response
+	Response          Response
 }
 
 // Error implements error.
 func (e *APIError) Error() string {
-	return fmt.Sprintf("%s in %s: %s", e.Operation, e.Region, e.Answer)
+	return fmt.Sprintf("%s in %s: %s", e.Operation, e.Region, e.Response)
 }
 
 // List calls do for each item on every page of a list. The list is empty if the endpoint lacks the

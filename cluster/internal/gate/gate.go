@@ -29,11 +29,11 @@ var errClosed = errors.New("the server is being reset or is applying its seed fi
 
 // A Gate is open while nobody holds it. The zero value is open.
 type Gate struct {
-	mu      sync.Mutex
-	holds   int
-	locked  bool // another process holds the gate
-	inside  int  // requests between TryEnterOutside and LeaveOutside
-	changed wake.Signal
+	mu       sync.Mutex
+	holds    int
+	locked   bool // another process holds the gate
+	inFlight int  // requests between TryEnterOutside and LeaveOutside
+	changed  wake.Signal
 
 	scope      atomic.Pointer[adminapi.HoldScope] // of another process's ScopeLock; written with mu held
 	scopeText  []byte                             // scope as it was read
@@ -72,9 +72,9 @@ func (g *Gate) Holding() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.closed() {
-		return g.inside == 0
+		return g.inFlight == 0
 	}
-	return g.Scope() != nil && g.inside == g.outOfScope
+	return g.Scope() != nil && g.inFlight == g.outOfScope
 }
 
 func (g *Gate) update(change func()) {
@@ -91,7 +91,7 @@ func (g *Gate) closed() bool { return g.holds > 0 || g.locked }
 func (g *Gate) State() (closed, empty bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return g.closed(), g.inside == 0
+	return g.closed(), g.inFlight == 0
 }
 
 // TryEnterOutside lets in a request that scope does not cover, if the gate is open and scope is still the result
@@ -102,7 +102,7 @@ func (g *Gate) TryEnterOutside(scope *adminapi.HoldScope) bool {
 	if g.closed() || scope != g.Scope() {
 		return false
 	}
-	g.inside++
+	g.inFlight++
 	if scope != nil {
 		g.outOfScope++
 	}
@@ -113,7 +113,7 @@ func (g *Gate) TryEnterOutside(scope *adminapi.HoldScope) bool {
 func (g *Gate) LeaveOutside(scope *adminapi.HoldScope) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.inside--
+	g.inFlight--
 	if scope != nil && scope == g.Scope() {
 		g.outOfScope--
 	}

@@ -41,11 +41,11 @@ type Program struct {
 	Keeper Keeper
 	// Network is used to connect to the cluster's processes. Nil means TCP.
 	Network network.Network
-	// Near lists the nodes that run in this process. It may be nil.
-	Near *forward.LocalNodes
+	// LocalNodes lists the nodes that run in this process. It may be nil.
+	LocalNodes *forward.LocalNodes
 }
 
-// Keeper is a node runner: it starts and stops individual nodes that share one process.
+// Keeper starts and stops individual nodes that share one process.
 type Keeper interface {
 	// StartNode starts a stopped node. It may return before the node serves requests.
 	StartNode(ctx context.Context, name string) error
@@ -192,7 +192,7 @@ func (r Role) trimLog() error {
 // Find returns the live process that the role's pid file names, if there is one.
 func (r Role) Find() (Process, bool) {
 	f := r.read()
-	if !r.lives(f) {
+	if !r.isAliveAs(f) {
 		return Process{}, false
 	}
 	info, _ := inspectCached(f.PID) // a process that cannot be inspected counts as not paused
@@ -209,11 +209,11 @@ func (r Role) Find() (Process, bool) {
 // once; calling Find and then Holder would race with a process start.
 func (r Role) Ended() bool {
 	f := r.read()
-	return f.PID != 0 && !r.lives(f)
+	return f.PID != 0 && !r.isAliveAs(f)
 }
 
-// lives reports whether the process that f names is alive and has this role.
-func (r Role) lives(f pidFile) bool {
+// isAliveAs reports whether the process that f names is alive and has this role.
+func (r Role) isAliveAs(f pidFile) bool {
 	if f.PID < 1 { // PID 1 is valid in a container
 		return false
 	}
@@ -257,7 +257,7 @@ func inspectCached(pid int) (Info, bool) {
 var selfInfo atomic.Pointer[Info]
 
 // Alive reports whether the role has a live process.
-func (r Role) Alive() bool { return r.lives(r.read()) }
+func (r Role) Alive() bool { return r.isAliveAs(r.read()) }
 
 // Running reports whether the role has a live process that is not paused.
 func (r Role) Running() bool {
@@ -331,7 +331,7 @@ func (r Role) Claim() error { return r.claim("") }
 func (r Role) Share() error { return r.claim(string(r.dir)) }
 
 func (r Role) claim(shared string) error {
-	if f := r.read(); r.lives(f) {
+	if f := r.read(); r.isAliveAs(f) {
 		if f.PID != os.Getpid() {
 			return fmt.Errorf("%s is already running as process %d", strings.Join(r.args, " "), f.PID)
 		}
@@ -497,7 +497,7 @@ func (r Role) LogTail() string {
 // heldBy reports whether p, an earlier result of Find, still holds the role.
 func (r Role) heldBy(p Process) bool {
 	f := r.read()
-	return f.PID == p.PID && f.Start == p.start && r.lives(f)
+	return f.PID == p.PID && f.Start == p.start && r.isAliveAs(f)
 }
 
 // Signal sends s to p. It returns [os.ErrProcessDone] if p no longer holds the role.

@@ -94,7 +94,7 @@ func (w *dirWatch) clusterGone() bool {
 	if _, err := os.Stat(w.role.dir.ClusterFile()); errors.Is(err, fs.ErrNotExist) {
 		return true
 	}
-	return w.roster != nil && displaced(w.roster.file) && displaced(w.pidFile)
+	return w.roster != nil && wasMoved(w.roster.file) && wasMoved(w.pidFile)
 }
 
 func (w *dirWatch) nodeGone() bool {
@@ -108,8 +108,8 @@ func (w *dirWatch) nodeGone() bool {
 	return current.ID != w.nodeID
 }
 
-// displaced reports whether an open file is certainly no longer at its path.
-func displaced(file *os.File) bool {
+// wasMoved reports whether an open file is certainly no longer at its path.
+func wasMoved(file *os.File) bool {
 	opened, err := file.Stat() // fails for a nil file
 	if err != nil {
 		return false

@@ -87,8 +87,8 @@ func (g *Guard) Stop() error {
 		ErrUsersState, rejected.Text())
 }
 
-// probing serializes isGuarded, because each call would take another for a Guard.
-var probing sync.Mutex
+// probeMu serializes isGuarded, because each call would take another for a Guard.
+var probeMu sync.Mutex
 
 // openGuard opens the file of the cluster's Guard for appending. It returns nil if the cluster has no Guard.
 func openGuard(dir layout.Dir) *os.File {
@@ -104,8 +104,8 @@ func openGuard(dir layout.Dir) *os.File {
 }
 
 func isGuarded(f *os.File) bool {
-	probing.Lock()
-	defer probing.Unlock()
+	probeMu.Lock()
+	defer probeMu.Unlock()
 	defer syscall.Flock(int(f.Fd()), syscall.LOCK_UN)
 	return syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB) != nil
 }

@@ -49,7 +49,7 @@ type Guard struct {
 
 	mu       sync.Mutex
 	recorded map[string]bool                // IDs of the keys of earlier runs
-	users    map[string]bool                // IDs of the user's keys
+	userKeys map[string]bool                // by ID
 	latest   map[string][]adminapi.KeyState // the user's keys, by each Region that has ever responded
 }
 
@@ -63,7 +63,7 @@ func NewGuard(ctx context.Context, c *client.Client) (*Guard, error) {
 	g := &Guard{
 		client:   c,
 		recorded: map[string]bool{},
-		users:    map[string]bool{},
+		userKeys: map[string]bool{},
 		latest:   map[string][]adminapi.KeyState{},
 	}
 	for id := range strings.FieldsSeq(string(text)) {
@@ -79,7 +79,7 @@ func (g *Guard) refresh(ctx context.Context) {
 	held, silent := g.client.EveryKey(ctx, 0)
 	for _, key := range held.States {
 		if _, seen := g.latest[key.Region]; !seen && !g.recorded[key.KeyID] {
-			g.users[key.KeyID] = true
+			g.userKeys[key.KeyID] = true
 		}
 	}
 	for _, region := range g.client.File.Names() {
@@ -88,7 +88,7 @@ func (g *Guard) refresh(ctx context.Context) {
 		}
 	}
 	for _, key := range held.States {
-		if g.users[key.KeyID] && key.Own != nil {
+		if g.userKeys[key.KeyID] && key.Own != nil {
 			g.latest[key.Region] = append(g.latest[key.Region], key)
 		}
 	}
@@ -99,7 +99,7 @@ func (g *Guard) refresh(ctx context.Context) {
 func (g *Guard) Check(ctx context.Context, d time.Duration) error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if len(g.users) > 0 || len(g.unread()) > 0 {
+	if len(g.userKeys) > 0 || len(g.unread()) > 0 {
 		g.refresh(ctx)
 	}
 	advance := "advancing the clock by " + view.FormatSeconds(int64(d/time.Second))

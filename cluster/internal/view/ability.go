@@ -10,13 +10,13 @@ import (
 
 // Values of the operation fields of [Ability].
 const (
-	Yes    = "yes"
-	No     = "no"
-	Never  = "-"      // not applicable to this key type, or no Region is left to replicate to
-	Part   = "part"   // Decrypt works only for ciphertexts under the key materials that this Region holds
-	Waits  = "waits"  // a rotation can start, but completes only after the lost Region is fenced
-	Is     = "is"     // the Region is already the primary
-	Forced = "forced" // possible only with force-promote
+	Yes            = "yes"
+	No             = "no"
+	Never          = "-"     // not applicable to this key type, or no Region is left to replicate to
+	Part           = "part"  // Decrypt works only for ciphertexts under the key materials that this Region holds
+	AfterFence     = "waits" // a rotation can start, but completes only after the lost Region is fenced
+	AlreadyPrimary = "is"
+	Forced         = "forced" // possible only with force-promote
 )
 
 // Ability lists the operations that a Region could still perform on a key if another Region were
@@ -131,7 +131,7 @@ func (a *Ability) setPrimaryOps(f *keyFamily, s *adminapi.KeyState, lost string,
 	case !isWorkingPrimary:
 		a.Rotate = No
 	case listed(s.Shared, lost), s.Shared.Pending != "":
-		a.Rotate = Waits // for every replica, even a lost one, and for any rotation in progress
+		a.Rotate = AfterFence // for every replica, even a lost one, and for any rotation in progress
 	default:
 		a.Rotate = Yes
 	}
@@ -174,7 +174,7 @@ func (a *Ability) setPromote(s, primary *adminapi.KeyState) {
 	seenEnabled := func(k adminapi.KnownStatus) bool { return k.From == s.Region && k.State == "Enabled" }
 	switch {
 	case s.Own.Role == "PRIMARY":
-		a.Promote = Is
+		a.Promote = AlreadyPrimary
 	case primary == nil && eligible && s.Own.Role != "ORPHAN":
 		a.Promote = Forced
 	case primary != nil && primary.Shared.Handoff == s.Region: // a handoff to this Region is already in progress

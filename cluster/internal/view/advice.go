@@ -15,18 +15,17 @@ import (
 // Advice describes one problem with a cluster and the next step to fix it. `status`, `doctor`, the
 // console and failing commands all show the same advice.
 type Advice struct {
-	About string `json:"about"` // the affected Region, nodes or component
-	Says  string `json:"says"`  // description of the problem and its impact
+	About   string `json:"about"` // the affected Region, nodes or component
+	Problem string `json:"says"`  // with its impact
 	// Next is the command to run next, without the binary's name. It is empty if there is nothing
 	// to run now.
 	Next string `json:"next,omitempty"`
 	// Shell replaces Next if the step is not a meridian command. It is a complete command line.
 	Shell string `json:"shell,omitempty"`
 	// Then is a second command that must follow Next at once, because the status in between does not show the problem.
-	Then string `json:"then,omitempty"`
-	Cost string `json:"cost,omitempty"` // the data that running Next would lose; empty if none
-	// Stops means that the problem blocks all writes in a Region.
-	Stops bool `json:"stops,omitempty"`
+	Then         string `json:"then,omitempty"`
+	Cost         string `json:"cost,omitempty"` // the data that running Next would lose; empty if none
+	BlocksWrites bool   `json:"stops,omitempty"`
 	// Else is the fallback command, for when Next does not help or the problem does not clear by
 	// itself.
 	Else     string `json:"else,omitempty"`
@@ -68,7 +67,8 @@ func (s *Status) failedStartAdvice() []Advice {
 	if !stillFails {
 		problem += ". Remove the cause before you start the cluster again"
 	}
-	return []Advice{{About: s.FailedProcess, Says: problem, Next: "logs " + s.FailedProcess, Stops: stillFails}}
+	next := "logs " + s.FailedProcess
+	return []Advice{{About: s.FailedProcess, Problem: problem, Next: next, BlocksWrites: stillFails}}
 }
 
 // takenPortAdvice names the ports that must be freed before the steps that start their processes.
@@ -76,7 +76,7 @@ func (s *Status) takenPortAdvice() (list []Advice) {
 	add := func(about, address string) {
 		if address != "" {
 			problem := "could not start, because " + address + " was taken by another program. First stop that program"
-			list = append(list, Advice{About: about, Says: problem})
+			list = append(list, Advice{About: about, Problem: problem})
 		}
 	}
 	if s.TakenAddress != "" && s.SupervisorPID == 0 {
@@ -87,7 +87,7 @@ func (s *Status) takenPortAdvice() (list []Advice) {
 				"server, add --endpoint http://%[1]s. To start this cluster, stop that server, or choose another "+
 				"port with --port", s.TakenAddress)
 		}
-		list = append(list, Advice{About: "gateway", Says: problem, Stops: true})
+		list = append(list, Advice{About: "gateway", Problem: problem, BlocksWrites: true})
 	} else {
 		add("gateway", s.TakenAddress)
 	}
@@ -102,7 +102,7 @@ func (s *Status) takenPortAdvice() (list []Advice) {
 // DiskFull returns the advice for a cluster whose disk is full.
 func DiskFull() Advice {
 	const problem = "the disk is full, so nodes exit with code 3 and cannot start: make room first; no data is lost"
-	return Advice{About: "disk", Says: problem, Stops: true}
+	return Advice{About: "disk", Problem: problem, BlocksWrites: true}
 }
 
 // clusterAdvice returns each Region's problems and then the cluster-wide ones, with the meridian
@@ -124,12 +124,13 @@ func (s *Status) clusterAdvice() (list []Advice) {
 		}
 		needsRecovery := slices.ContainsFunc(list, func(a Advice) bool { return a.Next != "" })
 		startWouldFail := s.FailedProcess != "" || s.TakenAddress != ""
-		start := Advice{About: "cluster", Says: problem, Next: "up --detach"}
+		start := Advice{About: "cluster", Problem: problem, Next: "up --detach"}
 		switch {
 		case startWouldFail:
 			return list
 		case needsFiles || needsRecovery:
-			start.Says += ", so no Region serves requests. After the recovery, start it with `" + s.program() + " up`"
+			start.Problem += ", so no Region serves requests. After the recovery, start it with `" +
+				s.program() + " up`"
 			start.Next = ""
 			return append(list, start)
 		}
@@ -140,7 +141,7 @@ func (s *Status) clusterAdvice() (list []Advice) {
 	var sealed []string      // nodes that are waiting for the secret that decrypts their keys
 	for _, r := range s.Regions {
 		for _, a := range r.advice(linkfault.Faults(s.Faults).Inside(r.Region)) {
-			a.Stops = r.Leader == "" // the problem blocks the Region's writes
+			a.BlocksWrites = r.Leader == ""
 			list = append(list, a)
 		}
 		list = append(list, r.clockAdvice()...)
@@ -158,35 +159,35 @@ func (s *Status) clusterAdvice() (list []Advice) {
 	list = append(list, s.alignmentAdvice()...)
 	if identityErr := s.identityError(); identityErr != "" {
 		problem := "invalid, so the previous version stays active: " + identityErr + ". Fix the file in place"
-		list = append(list, Advice{About: "identity file", Says: problem})
+		list = append(list, Advice{About: "identity file", Problem: problem})
 	}
 	if s.ScheduleLacksKeyRing {
 		problem := fmt.Sprintf("the scheduled backups of %s cannot be restored, because no key ring is saved. Give "+
 			"the schedule a directory with `%s up --backup-keyring DIRECTORY`",
 			strings.Join(s.UnsavedKeyRings, ", "), s.program())
-		list = append(list, Advice{About: "backups", Says: problem})
+		list = append(list, Advice{About: "backups", Problem: problem})
 	} else if s.BackupsLate {
 		const logHint = "supervisor.log in the cluster directory"
 		problem := "the scheduled backup is overdue. See " + logHint + " for the cause"
 		if !slices.ContainsFunc(s.Regions, func(r RegionStatus) bool { return r.Backup != nil }) {
 			problem = "no backup exists yet. If none appears within a minute, see " + logHint
 		}
-		list = append(list, Advice{About: "backups", Says: problem, Next: "backup"})
+		list = append(list, Advice{About: "backups", Problem: problem, Next: "backup"})
 	}
 	if len(sealed) > 0 {
 		const problem = "sealed: cannot decrypt their key rings or serve requests"
-		list = append(list, Advice{About: strings.Join(sealed, " "), Says: problem, Next: "unseal"})
+		list = append(list, Advice{About: strings.Join(sealed, " "), Problem: problem, Next: "unseal"})
 	}
 	var rules []string
 	for _, rule := range s.Faults {
 		rules = append(rules, rule.String())
 	}
 	if len(rules) > 0 {
-		list = append(list, Advice{About: "faults", Says: "active: " + strings.Join(rules, ", "), Next: "heal"})
+		list = append(list, Advice{About: "faults", Problem: "active: " + strings.Join(rules, ", "), Next: "heal"})
 	}
 	if len(s.SyncPaused) > 0 {
 		const problem = "cross-Region replication is paused in both directions"
-		list = append(list, Advice{About: strings.Join(s.SyncPaused, " "), Says: problem, Next: "sync resume"})
+		list = append(list, Advice{About: strings.Join(s.SyncPaused, " "), Problem: problem, Next: "sync resume"})
 	}
 	return list
 }
@@ -202,7 +203,7 @@ func (s *Status) keyRingAdvice() []Advice {
 	if len(names) == 0 {
 		return nil
 	}
-	return []Advice{{About: strings.Join(names, " "), Says: keyRingInMemory, Next: "verify"}}
+	return []Advice{{About: strings.Join(names, " "), Problem: keyRingInMemory, Next: "verify"}}
 }
 
 func (n NodeStatus) keyRingDamaged() bool { return n.KeyRingDamage != "" }
@@ -226,13 +227,13 @@ func (s *Status) electionStormAdvice() []Advice {
 		return nil
 	}
 	timeout := max(time.Duration(s.ElectionTimeoutMillis)*time.Millisecond, layout.MinElectionTimeout)
-	remedy := "Give it more CPU time or a faster disk"
+	fix := "Give it more CPU time or a faster disk"
 	if longer := min(4*timeout, layout.MaxElectionTimeout); longer > timeout {
-		remedy = fmt.Sprintf("Stop the cluster, and start it with `--election-timeout %v`", longer)
+		fix = fmt.Sprintf("Stop the cluster, and start it with `--election-timeout %v`", longer)
 	}
 	problem := fmt.Sprintf("%d Raft elections in the last minute. Unless you paused or partitioned nodes, "+
-		"the machine is too slow for an election timeout of %v. %s", most, timeout, remedy)
-	return []Advice{{About: strings.Join(regions, " "), Says: problem}}
+		"the machine is too slow for an election timeout of %v. %s", most, timeout, fix)
+	return []Advice{{About: strings.Join(regions, " "), Problem: problem}}
 }
 
 // identityError returns the first error that a node reports for the identity file, or "".
@@ -259,13 +260,13 @@ func mergeByVerb(list []Advice, verbs ...string) (out []Advice) {
 		}
 		if at, seen := first[verbs[i]]; seen {
 			out[at].About += " " + a.About
-			out[at].Stops = out[at].Stops || a.Stops
+			out[at].BlocksWrites = out[at].BlocksWrites || a.BlocksWrites
 			out[at].Next += " " + strings.TrimPrefix(a.Next, verbs[i])
 			if out[at].Else == "" {
 				out[at].Else, out[at].ElseCost = a.Else, a.ElseCost
 			}
-			if _, more, _ := strings.Cut(a.Says, "; "); !strings.Contains(out[at].Says, more) {
-				out[at].Says += "; " + more
+			if _, more, _ := strings.Cut(a.Problem, "; "); !strings.Contains(out[at].Problem, more) {
+				out[at].Problem += "; " + more
 			}
 			continue
 		}
@@ -414,7 +415,7 @@ func (r *RegionStatus) foreignDirAdvice(hasLeader bool, impact string) (list []A
 			continue
 		}
 		a := Advice{About: n.Name}
-		a.Says = "refused to start, because " + n.Inaccessible + "; " + impact + ". Put its own directory back first"
+		a.Problem = "refused to start, because " + n.Inaccessible + "; " + impact + ". Put its own directory back first"
 		if hasLeader { // a leader has every write of this Region
 			a.Else = "replace " + n.Name
 			a.ElseCost = "the key ring in that directory, so first move the directory away if its owner needs it"
@@ -438,12 +439,12 @@ func (r *RegionStatus) electionAdvice(faults linkfault.Faults) Advice {
 	a := Advice{About: r.Region}
 	switch {
 	case len(faults.Electable(running, voters)) == 0:
-		a.Says = "has no leader, because injected faults prevent an election: " + faults.String()
+		a.Problem = "has no leader, because injected faults prevent an election: " + faults.String()
 	case len(faults) > 0:
-		a.Says = "has no leader yet, and injected faults may delay the election: " + faults.String()
+		a.Problem = "has no leader yet, and injected faults may delay the election: " + faults.String()
 		a.Else = "restart " + r.Region // the faults may be harmless, and a node hung
 	default:
-		a.Says = "has no leader yet; an election usually takes a few seconds"
+		a.Problem = "has no leader yet; an election usually takes a few seconds"
 		a.Else = "restart " + r.Region
 	}
 	if r.any(NodeStatus.unresponsive) { // the restart could fail at that node, which has an Advice of its own
@@ -455,7 +456,7 @@ func (r *RegionStatus) electionAdvice(faults linkfault.Faults) Advice {
 // commandAdvice returns the advice to run the subcommand verb on the nodes that satisfy match.
 func (r *RegionStatus) commandAdvice(verb string, match func(NodeStatus) bool, problem string) Advice {
 	targets := strings.Join(r.names(match), " ")
-	return Advice{About: targets, Says: problem, Next: verb + " " + targets}
+	return Advice{About: targets, Problem: problem, Next: verb + " " + targets}
 }
 
 // membershipAdvice returns the advice for a node that must be replaced, and for planned nodes whose
@@ -479,13 +480,13 @@ func (r *RegionStatus) replaceAdvice(n NodeStatus, impact string) (a Advice, ok 
 	hasBadFiles := !n.usable() && !n.silent() // a silent host's files are merely out of reach
 	switch {
 	case n.contradicted():
-		a.Says = "stopped, because its history differs from its leader's; " + impact + ". It " + ForkRepair(n.Name)
+		a.Problem = "stopped, because its history differs from its leader's; " + impact + ". It " + ForkRepair(n.Name)
 		a.Else, a.ElseCost = "replace "+n.Name, "the writes that only this node has"
 	case hasBadFiles && !n.alive():
-		a.Says = "its files are lost or corrupt; " + impact
+		a.Problem = "its files are lost or corrupt; " + impact
 		a.Next = "replace " + n.Name
 	case n.Unjoined && !r.Changing:
-		a.Says = "has not joined its Raft group, or has left it, because an `add`, `replace` or `remove` was " +
+		a.Problem = "has not joined its Raft group, or has left it, because an `add`, `replace` or `remove` was " +
 			"interrupted; " + impact
 		a.Next = "replace " + n.Name
 		a.Else = "remove " + n.Name
@@ -516,7 +517,7 @@ func (r *RegionStatus) silentHostAdvice(hasLeader bool, impact string) Advice {
 	a.Else = "" // the usual fallback, removing a node, needs a leader
 	if !r.HasQuorum(NodeStatus.usable) {
 		// However long a host is silent, that shows no damage, so no recovery is advised.
-		a.Says += ". Their data may be intact. If you know that their disks are lost, see docs/region-loss.md"
+		a.Problem += ". Their data may be intact. If you know that their disks are lost, see docs/region-loss.md"
 	}
 	return a
 }
@@ -530,7 +531,8 @@ func remoteHostAdvice(nodes []layout.Awaited, problem, impact string) Advice {
 	}
 	return Advice{
 		About: strings.Join(names, " "), Else: "remove " + names[0],
-		Says: problem + " " + strings.Join(hosts, ", ") + "; " + impact + ". Run `join` again on each of these hosts",
+		Problem: problem + " " + strings.Join(hosts, ", ") + "; " + impact +
+			". Run `join` again on each of these hosts",
 	}
 }
 
@@ -538,10 +540,10 @@ func remoteHostAdvice(nodes []layout.Awaited, problem, impact string) Advice {
 // effect on the other Regions.
 func (r *RegionStatus) quorumLossAdvice(others string) Advice {
 	const problem = "lost the files of too many nodes to form a quorum, and cannot accept writes"
-	a := Advice{About: r.Region, Says: problem + others}
+	a := Advice{About: r.Region, Problem: problem + others}
 	if r.any(func(n NodeStatus) bool { return n.Unregistered }) {
 		// recover-region rejects --backup and --empty while a node's files can be read.
-		a.Says = "its recovery was interrupted" + others
+		a.Problem = "its recovery was interrupted" + others
 		a.Next = "recover-region " + r.Region + " --accept-data-loss"
 		a.Cost = costNewest
 		if next, cost := r.recoveryCommand(); next != a.Next {
@@ -550,24 +552,26 @@ func (r *RegionStatus) quorumLossAdvice(others string) Advice {
 		return a
 	}
 	if a.Next, a.Cost = r.recoveryCommand(); a.Cost == costEmpty {
-		a.Says += ". If you have a backup, use --backup FILE --keyring FOLDER instead of --empty"
+		a.Problem += ". If you have a backup, use --backup FILE --keyring FOLDER instead of --empty"
 	}
 	// A node that cannot be read may have the most recent log. Only the operator can know that it is gone.
 	unread := r.names(func(n NodeStatus) bool { return n.silent() || n.inaccessible() })
 	if len(unread) > 0 {
-		a.Says += ". First bring back " + strings.Join(unread, ", ") + ", which may have more, unless its disk is lost"
+		a.Problem += ". First bring back " + strings.Join(unread, ", ") +
+			", which may have more, unless its disk is lost"
 	}
 	// The same holds for a backup, if the Region would otherwise start empty or from an older one.
 	needsMount := r.MissingBackupDir != "" && a.Cost != costNewest
 	if needsMount {
-		a.Says += ". First mount " + r.MissingBackupDir + ", which had a backup or its key ring, unless it is lost"
+		a.Problem += ". First mount " + r.MissingBackupDir + ", which had a backup or its key ring, unless it is lost"
 	}
 	needsCatalog := r.BackupsUnknown && a.Cost != costNewest
 	if needsCatalog {
-		a.Says += ". First look for a backup, because backups.json cannot be read"
+		a.Problem += ". First look for a backup, because backups.json cannot be read"
 	}
 	if r.needsKeyRing() {
-		a.Says += ". Its state is intact, and only the key ring is damaged. First look for a saved or exported copy: " +
+		a.Problem += ". Its state is intact, and only the key ring is damaged. " +
+			"First look for a saved or exported copy: " +
 			"`recover-region " + r.Region + " --accept-data-loss --keyring COPY` keeps the keys"
 	}
 	if len(unread) > 0 || needsMount || needsCatalog || r.needsKeyRing() {
@@ -613,7 +617,7 @@ func (a *Advice) Text(program string) string { return a.About + ": " + a.Detail(
 
 // Detail is like [Advice.Text] without the leading subject (About).
 func (a *Advice) Detail(program string) string {
-	text := a.Says
+	text := a.Problem
 	if a.Shell != "" {
 		text += ". Next: `" + a.Shell + "`"
 	}

@@ -155,8 +155,8 @@ func TestAdvice(t *testing.T) {
 			if (a.Cost != "") != strings.Contains(a.Next, "data-loss") || (a.ElseCost != "") != elseLosesData {
 				t.Errorf("%s: a cost must be given if and only if the command loses data: %+v", tt.what, a)
 			}
-			if s.SupervisorPID == 0 && strings.Contains(a.Says, "unaffected") {
-				t.Errorf("%s: nothing runs, but the advice says %q", tt.what, a.Says)
+			if s.SupervisorPID == 0 && strings.Contains(a.Problem, "unaffected") {
+				t.Errorf("%s: nothing runs, but the advice says %q", tt.what, a.Problem)
 			}
 			if !a.Concerns("east") && !slices.Contains([]string{"faults", "cluster"}, a.About) {
 				t.Errorf("%s: unexpected subject %q", tt.what, a.About)
@@ -171,11 +171,11 @@ func TestAdvice(t *testing.T) {
 // doctor fails for advice that has Stops, so a script that runs it before `up` could never start the cluster again.
 func TestFailedStartIsSeriousOnlyWhileItRepeats(t *testing.T) {
 	s := Status{FailedProcess: "gateway", StartError: "a cause", SupervisorPID: 1}
-	if !s.Advice()[0].Stops {
+	if !s.Advice()[0].BlocksWrites {
 		t.Error("a gateway that the supervisor cannot start is not a serious problem")
 	}
 	s.SupervisorPID = 0
-	if s.Advice()[0].Stops {
+	if s.Advice()[0].BlocksWrites {
 		t.Error("a stopped cluster's last failure is a serious problem, although its cause may be gone")
 	}
 }
@@ -189,8 +189,8 @@ func TestElectionAdviceNamesFaults(t *testing.T) {
 		s := Status{SupervisorPID: 1, GatewayPID: 2, Regions: []RegionStatus{regionOf("east", "rrrR")}}
 		s.Faults = []fault.Rule{rule}
 		a := s.Advice()[0]
-		if !strings.HasSuffix(a.Says, want) {
-			t.Errorf("%v: got %q, want it to end with %q", rule, a.Says, want)
+		if !strings.HasSuffix(a.Problem, want) {
+			t.Errorf("%v: got %q, want it to end with %q", rule, a.Problem, want)
 		}
 		fallback := "restart east" // for a node that hangs
 		if strings.HasPrefix(want, "prevent") {

@@ -10,11 +10,11 @@ func (r *RegionStatus) clockAdvice() (list []Advice) {
 		case n.Name == r.Leader && n.Clocks.Undecided != "":
 			problem := "writes wait until a majority of its nodes' clocks agree within five minutes: " +
 				n.Clocks.Undecided + ". Set the wrong clock, or bring back the missing nodes"
-			return []Advice{{About: r.Region, Says: problem, Stops: true}}
+			return []Advice{{About: r.Region, Problem: problem, BlocksWrites: true}}
 		case n.Clocks.Outvoted:
 			problem := "its system clock is over five minutes wrong, so it rejects valid signatures: " +
 				n.Clocks.Disputed + ". Set the clock of its machine"
-			list = append(list, Advice{About: n.Name, Says: problem})
+			list = append(list, Advice{About: n.Name, Problem: problem})
 		case n.Clocks.Disputed != "":
 			disputed = n.Clocks.Disputed
 		}
@@ -24,7 +24,7 @@ func (r *RegionStatus) clockAdvice() (list []Advice) {
 	}
 	problem := "its system clocks are over five minutes apart, so a node may reject valid signatures: " +
 		disputed + ". Set the wrong clock"
-	return []Advice{{About: r.Region, Says: problem}}
+	return []Advice{{About: r.Region, Problem: problem}}
 }
 
 // alignmentAdvice returns the advice for the Regions whose time is ahead of the cluster's. Its command is only a
@@ -44,7 +44,7 @@ func (s *Status) alignmentAdvice() []Advice {
 	}
 	return []Advice{{
 		About: strings.Join(names, " "),
-		Says: "Region time is " + strings.Join(leads, ", ") + " ahead of the cluster's, so the Regions' clocks " +
+		Problem: "Region time is " + strings.Join(leads, ", ") + " ahead of the cluster's, so the Regions' clocks " +
 			"differ. A smaller advance is refused, with a list of the keys that aligning the clocks would delete",
 		Else:     "clock advance " + FormatSeconds(most),
 		ElseCost: "the keys whose waiting period ends in that time",

@@ -34,10 +34,10 @@ func TestClockAdvice(t *testing.T) {
 		if got := list[0].About; got != tc.about {
 			t.Errorf("%s: the advice is about %s, want %s", name, got, tc.about)
 		}
-		if got := list[0].Stops; got != tc.stops {
+		if got := list[0].BlocksWrites; got != tc.stops {
 			t.Errorf("%s: writes are stopped: %t, want %t", name, got, tc.stops)
 		}
-		if got := list[0].Says; !strings.Contains(got, clocks) {
+		if got := list[0].Problem; !strings.Contains(got, clocks) {
 			t.Errorf("%s: %q does not name the clocks", name, got)
 		}
 	}

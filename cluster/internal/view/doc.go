@@ -13,5 +13,5 @@
 // version but different contents violate an invariant. Properties outside the key record, such as
 // tags and policy, are per Region and may differ indefinitely.
 //
-// A silent Region is one that did not respond to the query.
+// A silent Region is one that did not respond to the query. A Region's life is its recovery epoch.
 package view

@@ -18,7 +18,7 @@ func ForkRepair(node string) string {
 func (r *RegionStatus) forgottenAdvice() Advice {
 	if r.any(func(n NodeStatus) bool { return n.Disputed }) {
 		const problem = "cannot elect a leader, because its nodes have different histories"
-		return Advice{About: r.Region, Says: problem, Next: "verify"}
+		return Advice{About: r.Region, Problem: problem, Next: "verify"}
 	}
 	mayLead := func(n NodeStatus) bool { return n.alive() && n.Behind == "" }
 	if r.voters(mayLead) > 0 || r.any(NodeStatus.inaccessible) { // --force would skip such a node
@@ -26,7 +26,7 @@ func (r *RegionStatus) forgottenAdvice() Advice {
 	}
 	return Advice{
 		About: r.Region,
-		Says: "cannot elect a leader, because no running voter has all that the Region has applied, " +
+		Problem: "cannot elect a leader, because no running voter has all that the Region has applied, " +
 			"as happens when older files are put back",
 		Next: "recover-region " + r.Region + " --accept-data-loss --force",
 		Cost: costNewest,

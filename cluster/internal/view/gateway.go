@@ -18,9 +18,9 @@ func (s *Status) gatewayAdvice() (list []Advice) {
 }
 
 func (s *Status) suspendedAdvice() Advice {
-	a := Advice{About: "supervisor", Says: "is suspended, so it neither restarts the gateway nor makes backups"}
+	a := Advice{About: "supervisor", Problem: "is suspended, so it neither restarts the gateway nor makes backups"}
 	if slices.Contains(s.SuspendedPIDs, s.GatewayPID) {
-		a = Advice{About: "gateway", Says: "does not respond, because its process is suspended", Stops: true}
+		a = Advice{About: "gateway", Problem: "does not respond, because its process is suspended", BlocksWrites: true}
 	}
 	a.Shell = "kill -CONT"
 	for _, pid := range s.SuspendedPIDs {
@@ -31,16 +31,16 @@ func (s *Status) suspendedAdvice() Advice {
 
 // hungGatewayAdvice ends the gateway's process, unless the keys would end with it.
 func (s *Status) hungGatewayAdvice() Advice {
-	a := Advice{About: "gateway", Says: "does not respond. ", Stops: true}
+	a := Advice{About: "gateway", Problem: "does not respond. ", BlocksWrites: true}
 	switch {
 	case !s.singleProcess():
-		a.Says += "Once it is killed, the supervisor starts a new one, without the fault rules that were added to it"
+		a.Problem += "Once it is killed, the supervisor starts a new one, without the fault rules that were added to it"
 		a.Shell = fmt.Sprintf("kill -KILL %d", s.GatewayPID)
 	case s.InMemory:
-		a.Says += fmt.Sprintf("Stopping it would lose its keys, which are in memory. "+
+		a.Problem += fmt.Sprintf("Stopping it would lose its keys, which are in memory. "+
 			"Check whether a debugger, a paused container or a lack of memory holds process %d", s.GatewayPID)
 	default:
-		a.Says += "Its keys are on disk, so stop it, and repeat your `serve --data` command"
+		a.Problem += "Its keys are on disk, so stop it, and repeat your `serve --data` command"
 		a.Next = "down"
 	}
 	return a

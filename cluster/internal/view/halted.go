@@ -27,7 +27,7 @@ func (r *RegionStatus) needsAlarmRecovery() bool {
 // copyBeforeStart turns the advice to start nodes into a fallback, for a Region with halted keys. Its majority runs
 // on older files, so a stopped node may have committed entries that they lack, and Raft would overwrite those.
 func copyBeforeStart(start Advice) Advice {
-	start.Says += ". A stopped node may have newer files than the running ones, and starting it overwrites them. " +
+	start.Problem += ". A stopped node may have newer files than the running ones, and starting it overwrites them. " +
 		"First copy its directory"
 	start.Else, start.ElseCost = start.Next, "keys and changes that only the stopped nodes have"
 	start.Next = ""
@@ -41,7 +41,7 @@ func (r *RegionStatus) haltedAdvice() []Advice {
 		return nil
 	}
 	a := Advice{About: r.Region}
-	a.Says = "an alarm has halted " + Count(len(r.Halted), "key") + ", as happens when older files are put back. "
+	a.Problem = "an alarm has halted " + Count(len(r.Halted), "key") + ", as happens when older files are put back. "
 	recovery := "recover-region " + r.Region + " --accept-data-loss --force"
 
 	// A recovery needs the Region without a leader, but can read a remote node only while it runs.
@@ -50,18 +50,18 @@ func (r *RegionStatus) haltedAdvice() []Advice {
 
 	switch {
 	case !r.needsAlarmRecovery():
-		a.Says += "The Region has been recovered, so the alarm ends shortly"
+		a.Problem += "The Region has been recovered, so the alarm ends shortly"
 	case r.any(func(n NodeStatus) bool { return n.State != Running || n.Sealed != "" }):
-		a.Says += "The repair needs all of the Region's nodes. Run `status` again once they are back"
+		a.Problem += "The repair needs all of the Region's nodes. Run `status` again once they are back"
 	case r.any(NodeStatus.keyRingDamaged):
-		a.Says += "First repair the key ring, and then run `status` again"
+		a.Problem += "First repair the key ring, and then run `status` again"
 	case r.voters(mustStop) == 0:
-		a.Says += "Stop " + r.Leader + ", copy its directory to this host's data directory, and recover the Region"
+		a.Problem += "Stop " + r.Leader + ", copy its directory to this host's data directory, and recover the Region"
 		a.Else = recovery
 	default:
-		a.Says += "A recovery fetches what is missing from the other Regions, and keeps all that this one has"
+		a.Problem += "A recovery fetches what is missing from the other Regions, and keeps all that this one has"
 		if r.any(isRemote) {
-			a.Says += ". Keep the machines from restarting the stopped nodes until it has finished"
+			a.Problem += ". Keep the machines from restarting the stopped nodes until it has finished"
 		}
 		a.Next = "stop " + strings.Join(r.names(mustStop), " ")
 		a.Then = recovery

@@ -23,14 +23,14 @@ func (s *Status) inherited() (notices []string) {
 
 // BackupWarnings describes the backups that may not restore, and the key rings that are not protected.
 func (s *Status) BackupWarnings() (warnings []string) {
-	remedy := "`" + s.program() + " backup --to PLACE --keyring DIRECTORY`"
+	fix := "`" + s.program() + " backup --to PLACE --keyring DIRECTORY`"
 	if s.BackupCatalogError != "" {
 		warnings = append(warnings, "the list of backups cannot be read: "+s.BackupCatalogError+
-			". Repair the file, or move it aside and run "+remedy+" for each key ring directory")
+			". Repair the file, or move it aside and run "+fix+" for each key ring directory")
 	}
 	if len(s.UnsavedKeyRings) > 0 && !s.ScheduleLacksKeyRing { // otherwise it is advice
 		warnings = append(warnings, "no saved key ring is known for "+strings.Join(s.UnsavedKeyRings, ", ")+
-			", and a backup cannot be restored without one: run "+remedy+", or give the schedule --backup-keyring")
+			", and a backup cannot be restored without one: run "+fix+", or give the schedule --backup-keyring")
 	}
 	for _, dir := range s.MissingKeyRings {
 		warnings = append(warnings, "key rings that were saved in "+dir+" are missing: mount its disk, and back up "+

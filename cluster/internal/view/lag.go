@@ -47,12 +47,12 @@ func (l Lags) MarkCuts(faults []fault.Rule) {
 	for i := range l {
 		from, to := l[i].From, l[i].To
 		// A one-way partition counts too, because it blocks either requests or responses.
-		cuts := func(f fault.Rule) bool {
+		blocks := func(f fault.Rule) bool {
 			forward := f.A == from && f.B == to
 			backward := f.A == to && f.B == from
 			return f.Kind == fault.Partition && (forward || backward)
 		}
-		if slices.ContainsFunc(faults, cuts) {
+		if slices.ContainsFunc(faults, blocks) {
 			l[i].Cut, l[i].LinkUp = true, false
 		}
 	}
@@ -74,9 +74,9 @@ func backlogText(l *relay.Lag) string {
 	return text
 }
 
-// Missing explains why the Regions have not converged, or returns "" if they have. The silent
+// WhyUnconverged explains why the Regions have not converged, or returns "" if they have. The silent
 // argument lists the Regions that did not respond.
-func (l Lags) Missing(silent []string) string {
+func (l Lags) WhyUnconverged(silent []string) string {
 	var parts []string
 	for _, l := range l {
 		if l.PendingKeys == 0 && l.LinkUp {
@@ -145,9 +145,9 @@ func (l KeyLags) Text(limit int) string {
 	}) + more
 }
 
-// Missing explains why a key has not converged, or returns "" if it has. The silent argument lists
+// WhyUnconverged explains why a key has not converged, or returns "" if it has. The silent argument lists
 // the Regions that did not respond.
-func (l KeyLags) Missing(silent []string) string {
+func (l KeyLags) WhyUnconverged(silent []string) string {
 	var parts []string
 	for _, l := range l.Behind() {
 		part := fmt.Sprintf("%s is behind %s", l.To, l.From)
@@ -172,7 +172,7 @@ type KeyLag struct {
 	Records   int    `json:"records"`   // number of key record versions that To has not received
 	Statuses  int    `json:"statuses"`  // number of From's status reports that the primary at To has not received
 	Materials int    `json:"materials"` // number of key materials that To has not received
-	Owed      bool   `json:"owed"`      // From has an update that it resends until To acknowledges it
+	Pending   bool   `json:"owed"`      // From has an update that it resends until To acknowledges it
 	// BehindMillis is the age of the oldest update that To has not received, by From's clock.
 	BehindMillis int64 `json:"behindMillis"`
 	// Paused means that replication between the two Regions is paused.
@@ -183,7 +183,7 @@ type KeyLag struct {
 }
 
 // Behind reports whether Region To has yet to receive any update to the key from Region From.
-func (l *KeyLag) Behind() bool { return l.Records+l.Statuses+l.Materials > 0 || l.Owed }
+func (l *KeyLag) Behind() bool { return l.Records+l.Statuses+l.Materials > 0 || l.Pending }
 
 // KeyLagsOf computes each key's lag in both directions: replicated key records from the most
 // up-to-date Region to the others, and status reports from the replicas to the primary. Exact
@@ -228,7 +228,7 @@ func (f *keyFamily) recordLags(newest *adminapi.KeyState) (lags []*KeyLag) {
 		if to == newest.Region || (member.Gone && !pending) {
 			continue
 		}
-		l := &KeyLag{Key: f.key, From: newest.Region, To: to, Newest: newest.Shared.Version, Owed: pending}
+		l := &KeyLag{Key: f.key, From: newest.Region, To: to, Newest: newest.Shared.Version, Pending: pending}
 		receiver := f.at(to) // nil if that Region does not have the key
 		if receiver != nil {
 			l.Has = receiver.Shared.Version
@@ -266,12 +266,12 @@ func (f *keyFamily) statusLags(primary *adminapi.KeyState) (lags []*KeyLag) {
 			continue
 		}
 		l := &KeyLag{
-			Key:    f.key,
-			From:   replica.Region,
-			To:     primary.Region,
-			Has:    primary.Shared.Version,
-			Newest: replica.Shared.Version,
-			Owed:   hasPendingUpdate(replica, primary.Region),
+			Key:     f.key,
+			From:    replica.Region,
+			To:      primary.Region,
+			Has:     primary.Shared.Version,
+			Newest:  replica.Shared.Version,
+			Pending: hasPendingUpdate(replica, primary.Region),
 		}
 		for _, report := range primary.Own.Knows { // the latest report that it has from each replica
 			// The incarnation (Inc) tells this replica from a deleted one in the same Region.

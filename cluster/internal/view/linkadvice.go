@@ -7,7 +7,7 @@ func (r *RegionStatus) blockedLeaderAdvice() []Advice {
 	}
 	const problem = "leads, but cannot write until a majority of the voters has connected to it. " +
 		"It will hand over to another voter. If this persists, check the network between the Region's nodes"
-	return []Advice{{About: r.Leader, Says: problem}}
+	return []Advice{{About: r.Leader, Problem: problem}}
 }
 
 // downLinkAdvice warns of the links from the Region that are down for no known reason.
@@ -15,7 +15,7 @@ func (r *RegionStatus) downLinkAdvice() (list []Advice) {
 	for _, to := range r.DownLinks {
 		problem := "its link to " + to + " stays down although no fault was injected, so replication waits. " +
 			"Check that " + r.Leader + " can connect to the NATS ports of " + to
-		list = append(list, Advice{About: r.Region, Says: problem})
+		list = append(list, Advice{About: r.Region, Problem: problem})
 	}
 	return list
 }

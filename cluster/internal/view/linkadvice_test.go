@@ -20,7 +20,7 @@ func TestBlockedLeaderIsNotSaidToServe(t *testing.T) {
 	if len(advice) != 2 {
 		t.Fatalf("the advice is %+v, want one for the stopped node and one for the leader", advice)
 	}
-	if got, want := advice[0].Says, "us-east-1 cannot accept writes"; !strings.Contains(got, want) {
+	if got, want := advice[0].Problem, "us-east-1 cannot accept writes"; !strings.Contains(got, want) {
 		t.Errorf("the advice for the stopped node is %q, want it to contain %q", got, want)
 	}
 }

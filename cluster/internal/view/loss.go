@@ -20,13 +20,13 @@ const (
 // Loss reports which data would be lost if a Region were destroyed now, and which operations would
 // still work.
 type Loss struct {
-	Region  string    `json:"region"`
-	Asked   bool      `json:"asked"`        // false if the Region did not respond, so its unreplicated data is unknown
-	Silent  []string  `json:"silent"`       // other Regions that did not respond; they may hold data listed in Lost
-	Single  int       `json:"singleRegion"` // number of single-Region keys, which are never replicated
-	Keys    int       `json:"keys"`         // number of multi-Region keys in the Region
-	Lost    []Lost    `json:"lost"`
-	Without []Ability `json:"without"` // one entry per multi-Region key and surviving member
+	Region       string    `json:"region"`
+	Responded    bool      `json:"asked"`        // if not, the Region's unreplicated data is unknown
+	Silent       []string  `json:"silent"`       // peers that did not respond; they may hold data listed in Lost
+	SingleRegion int       `json:"singleRegion"` // number of single-Region keys, which are never replicated
+	Keys         int       `json:"keys"`         // number of multi-Region keys in the Region
+	Lost         []Lost    `json:"lost"`
+	Without      []Ability `json:"without"` // without the Region, per multi-Region key and surviving member
 
 	// Reimport has the IDs of the keys with imported material that no other Region holds. That is not in Lost,
 	// because the key's owner can import it into a replica again.
@@ -58,7 +58,7 @@ func (l Losses) Text(limit int) string {
 func (l *Loss) text(limit int) string {
 	var b strings.Builder
 	switch keys := Count(l.Keys, "multi-Region key"); {
-	case !l.Asked:
+	case !l.Responded:
 		fmt.Fprintf(&b, "%s is not responding, so its unreplicated data is unknown\n", l.Region)
 	case len(l.Lost) == 0:
 		fmt.Fprintf(&b, "%s: no data of its %s would be lost\n", l.Region, keys)
@@ -75,12 +75,12 @@ func (l *Loss) text(limit int) string {
 			}
 		}) + more)
 	}
-	if l.Single > 0 {
+	if l.SingleRegion > 0 {
 		verb := "are"
-		if l.Single == 1 {
+		if l.SingleRegion == 1 {
 			verb = "is"
 		}
-		keys := Count(l.Single, "single-Region key")
+		keys := Count(l.SingleRegion, "single-Region key")
 		fmt.Fprintf(&b, "%s: %s %s not replicated and would be lost\n", l.Region, keys, verb)
 	}
 	if len(l.Without) == 0 { // no primary or replica would survive
@@ -111,12 +111,12 @@ func LossesOf(targets, all, silent []string, states []adminapi.KeyState, single 
 		responded := !slices.Contains(silent, region)
 		otherSilent := slices.DeleteFunc(append([]string{}, silent...), func(r string) bool { return r == region })
 		l := Loss{
-			Region:  region,
-			Asked:   responded,
-			Single:  single[region],
-			Lost:    []Lost{},
-			Without: []Ability{}, // what the other Regions could do without this one
-			Silent:  otherSilent, // these may have a copy of data that appears lost
+			Region:       region,
+			Responded:    responded,
+			SingleRegion: single[region],
+			Lost:         []Lost{},
+			Without:      []Ability{},
+			Silent:       otherSilent, // these may have a copy of data that appears lost
 		}
 		for i := range keys {
 			key := &keys[i]
@@ -143,7 +143,7 @@ func (f *keyFamily) lost(region string) (list []Lost) {
 	if !live(local) || (local.Own.Role == "ORPHAN" && len(local.Own.Held) == 0) {
 		return nil
 	}
-	others := f.membersBeside(local)
+	others := f.otherMembers(local)
 	if !usableElsewhere(local, others) {
 		const impact = "no other Region has a usable replica: the key could no longer decrypt or sign"
 		return []Lost{{What: LostKey, Says: impact}}
@@ -158,8 +158,8 @@ func (f *keyFamily) lost(region string) (list []Lost) {
 	return append(list, f.lostHandoff(local)...)
 }
 
-// membersBeside returns the key's states in the Regions that have it, except local.
-func (f *keyFamily) membersBeside(local *adminapi.KeyState) []*adminapi.KeyState {
+// otherMembers returns the key's states in the Regions that have it, except local.
+func (f *keyFamily) otherMembers(local *adminapi.KeyState) []*adminapi.KeyState {
 	return slices.DeleteFunc(slices.Clone(f.states), func(s *adminapi.KeyState) bool { return s == local || !live(s) })
 }
 
@@ -169,7 +169,7 @@ func (f *keyFamily) needsReimport(region string) bool {
 	if !live(local) || local.Shared.Origin != external {
 		return false
 	}
-	others := f.membersBeside(local)
+	others := f.otherMembers(local)
 	return len(others) > 0 && len(heldOnlyBy(local, others)) > 0
 }
 

@@ -78,7 +78,7 @@ func properties() []property {
 		// An invariant violation halts a key. After a loss of log records, it waits for its peer Regions.
 		{name: "halted", own: func(s *own) string { return s.Halted }},
 		{name: "waits to hear", label: "waiting for", own: func(s *own) string { return strings.Join(s.Awaits, "\n") }},
-		{name: "role went", label: "past handoffs", own: func(s *own) string { return lines(s.Handovers, handover) }},
+		{name: "role went", label: "past handoffs", own: func(s *own) string { return lines(s.Handovers, handoff) }},
 		{name: "created", own: func(s *own) string { return shortTime(s.CreatedAt) }},
 		{name: "description", user: func(s *own) []string { return []string{s.Description} }},
 		{name: "policy", own: policy},
@@ -107,16 +107,16 @@ func lines[T any](list []T, show func(T) string) string {
 }
 
 func members(s *adminapi.SharedState) string {
-	return lines(s.Members, func(m adminapi.ListedMember) string { return m.Region + " " + m.Inc + departure(m) })
+	return lines(s.Members, func(m adminapi.ListedMember) string { return m.Region + " " + m.Inc + departureText(m) })
 }
 
 func membersText(s *adminapi.SharedState) string {
 	return lines(s.Members, func(m adminapi.ListedMember) string {
-		return m.Region + departure(m) + "\n  added in " + m.Inc
+		return m.Region + departureText(m) + "\n  added in " + m.Inc
 	})
 }
 
-func departure(m adminapi.ListedMember) string {
+func departureText(m adminapi.ListedMember) string {
 	return textIf(m.Gone && !m.Fenced, " gone") + textIf(m.Fenced, " lost")
 }
 
@@ -165,7 +165,7 @@ func formatKnownStatus(k adminapi.KnownStatus) string {
 	return fmt.Sprintf("%s: %d\n  %s at %s", k.From, k.SV, k.State, k.Applied)
 }
 
-func handover(c adminapi.HandoffRecord) string { return fmt.Sprintf("%d: to %s", c.Epoch, c.To) }
+func handoff(c adminapi.HandoffRecord) string { return fmt.Sprintf("%d: to %s", c.Epoch, c.To) }
 
 // policy returns a short hash of the key policy, because the full text does not fit in a column.
 func policy(s *adminapi.OwnState) string {

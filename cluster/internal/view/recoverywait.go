@@ -10,17 +10,17 @@ import (
 func (s *Status) recoveryWaitAdvice(r *RegionStatus) (list []Advice) {
 	for _, name := range s.recoveryBlockers(r) {
 		a := Advice{About: r.Region}
-		a.Says = "is recovering, and its multi-Region keys reject changes while they wait for " + name
+		a.Problem = "is recovering, and its multi-Region keys reject changes while they wait for " + name
 		fence := "fence " + name + " --lost"
 		peer := s.regionNamed(name)
 		if peer == nil {
-			a.Says += ", which is not in this cluster"
+			a.Problem += ", which is not in this cluster"
 			a.Next = fence
 			list = append(list, a)
 			continue
 		}
 
-		a.Says += ". Start or reconnect that Region, and fence it only if it is lost for good"
+		a.Problem += ". Start or reconnect that Region, and fence it only if it is lost for good"
 		a.Else = fence + " --accept-data-loss"
 		if peer.any(NodeStatus.alive) {
 			a.Else += " --force"

@@ -11,11 +11,11 @@ func (r *RegionStatus) oldSettingsAdvice() (list []Advice) {
 		if n.OldSettings {
 			problem := "still has the cluster's old settings. It restarts by itself unless it would then be sealed. " +
 				"In that case, restart and unseal it on " + n.Host
-			list = append(list, Advice{About: n.Name, Says: problem})
+			list = append(list, Advice{About: n.Name, Problem: problem})
 		}
 		if n.OldRootKey {
 			problem := "its root key on " + n.Host + " still has the old provider: " + ReplaceRootKey
-			list = append(list, Advice{About: n.Name, Says: problem})
+			list = append(list, Advice{About: n.Name, Problem: problem})
 		}
 	}
 	return list

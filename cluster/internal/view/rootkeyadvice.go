@@ -14,7 +14,7 @@ func (s *Status) rootKeyAdvice() []Advice {
 	}
 	a := Advice{
 		About: "root keys",
-		Says: "a change of their provider was interrupted, and has not reached " +
+		Problem: "a change of their provider was interrupted, and has not reached " +
 			strings.Join(s.UnconvertedRootKeys, ", "),
 		Next: "up --detach " + shellquote.Join("--root-key", cmp.Or(s.RootKey, "file")),
 	}

@@ -239,7 +239,7 @@ func (s *Status) nodeTable() string {
 			if r.Leader != "" {
 				details = append(details, fmt.Sprintf("term %d", r.Term))
 			}
-			if r.Life > 1 { // the life increases whenever the Region recovers from losing part of its log
+			if r.Life > 1 {
 				details = append(details, fmt.Sprintf("life %d", r.Life))
 			}
 			row("%s\t%s\t%s\t\t\t\t%s", r.Region, r.state(), strings.Join(details, ", "), hostPort(r.Endpoint))
@@ -304,7 +304,7 @@ func (s *Status) writeAdvice(b *strings.Builder) {
 		if hasSimpleFix && a.About != "gateway" && a.About != "supervisor" {
 			continue // the earlier output already shows the problem
 		}
-		writeLabeled(b, "problem", a.About+": "+a.Says)
+		writeLabeled(b, "problem", a.About+": "+a.Problem)
 		if a.Cost != "" {
 			writeLabeled(b, "  recovery loses", a.Cost)
 		}
@@ -315,7 +315,7 @@ func (s *Status) writeAdvice(b *strings.Builder) {
 			}
 		}
 	}
-	if len(advice) == 1 && advice[0].Says == notRunning { // the directory does not record which command ran it
+	if len(advice) == 1 && advice[0].Problem == notRunning { // the directory does not record which command ran it
 		writeLabeled(b, "stopped", "if `serve --data` ran this cluster, repeat that command instead of `up`")
 	}
 	next := s.commands(advice)

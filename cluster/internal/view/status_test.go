@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// TestStatusShowsLifeAfterRecovery checks that a recovered Region's life (recovery epoch) is shown,
+// TestStatusShowsLifeAfterRecovery checks that a recovered Region's life is shown,
 // with or without a leader.
 func TestStatusShowsLifeAfterRecovery(t *testing.T) {
 	node := NodeStatus{Name: "us-east-1/1", State: Running}

@@ -22,7 +22,7 @@ func (r *RegionStatus) unresponsiveAdvice() (list []Advice) {
 		}
 		problem += ". It may be starting, overloaded or hung, or a firewall may block its internal port. " +
 			"A restart helps only if it has hung"
-		list = append(list, Advice{About: n.Name, Says: problem, Else: "logs " + n.Name})
+		list = append(list, Advice{About: n.Name, Problem: problem, Else: "logs " + n.Name})
 	}
 	return list
 }

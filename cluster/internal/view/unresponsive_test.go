@@ -12,7 +12,7 @@ func TestAdviceClaimsOnlyWhatIsKnownOfTheLeader(t *testing.T) {
 		"uss": "east has no leader",
 	} {
 		r := regionOf("east", nodes)
-		if got := r.advice(nil)[0].Says; !strings.Contains(got, want) {
+		if got := r.advice(nil)[0].Problem; !strings.Contains(got, want) {
 			t.Errorf("%s: the advice is %q, want %q", nodes, got, want)
 		}
 	}

@@ -126,7 +126,7 @@ func createSeeds(ctx context.Context, c *operate.Cluster, keys *seed.File) error
 	if err != nil {
 		return fmt.Errorf("seed: %w", err)
 	}
-	c.Note("seed: created %s, %d already existed", view.Count(s.Made, "key"), s.Left)
+	c.Note("seed: created %s, %d already existed", view.Count(s.Created, "key"), s.Skipped)
 	return nil
 }
 

@@ -67,7 +67,7 @@ func isAccessDenied(code string) bool {
 // findCall returns the request that name selects among those that the gateway has seen. An empty name selects the
 // latest one that failed.
 func (s *Server) findCall(name, region string) (call rules.Call, found bool) {
-	if s.gateway == nil { // no gateway is running
+	if s.gateway == nil {
 		return rules.Call{}, false
 	}
 	calls, _ := s.gateway.Calls().Calls(rules.Filter{})

@@ -103,7 +103,7 @@ func (l localInspector) Explain(
 func (l localInspector) Keys(ctx context.Context, q KeyQuery) (KeyStates, error) {
 	held, unreachable, err := l.FilteredKeys(ctx, q.Regions, adminapi.KeyFilter{Account: q.Account, First: q.Limit})
 	keys := KeyStates{States: held.States, Unreachable: unreachable, Stale: freshness.StaleRegions(ctx)}
-	for _, rest := range held.Rests {
+	for _, rest := range held.Remainders {
 		keys.Omitted += rest.Omitted
 	}
 	return keys, err

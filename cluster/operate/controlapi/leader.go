@@ -50,11 +50,13 @@ func getLeader(r request, _ none) (Leadership, error) {
 
 // isIsolated reports whether a node has other voters in its Region, and is partitioned from each of them.
 func isIsolated(node string, region *layout.Region, faults []fault.Rule) bool {
-	cutFrom := func(peer string) bool {
+	partitionedFrom := func(peer string) bool {
 		partition := fault.Rule{Kind: fault.Partition, A: node, B: peer}
 		return slices.ContainsFunc(faults, func(f fault.Rule) bool { return f.ID() == partition.ID() })
 	}
-	reaches := func(n layout.Node) bool { return n.Name != node && !cutFrom(n.Name) && !cutFrom(region.Name) }
+	reaches := func(n layout.Node) bool {
+		return n.Name != node && !partitionedFrom(n.Name) && !partitionedFrom(region.Name)
+	}
 	voters := region.Voters()
 	return len(voters) > 1 && !slices.ContainsFunc(voters, reaches)
 }

@@ -190,7 +190,7 @@ func (s *Server) stopRegion(r request, o Outage) (none, error) {
 	}
 	next.ruleID = rule.ID
 	s.setOutage(region.Name, next) // a second stop changes the mode
-	defer next.begun.Store(true)
+	defer next.killed.Store(true)
 	return none{}, r.cluster.Kill(context.WithoutCancel(r.Context()), region.Names()...)
 }
 

@@ -17,7 +17,7 @@ type outage struct {
 	dir    layout.Dir
 	nodes  []string // on this machine
 	ruleID string
-	begun  atomic.Bool // the nodes were killed
+	killed atomic.Bool
 	ended  atomic.Bool
 }
 
@@ -25,7 +25,7 @@ type outage struct {
 // telling the gateway, so the rule checks this each time that it would fail a request.
 func (o *outage) lasts() bool {
 	isAlive := func(node string) bool { return process.Node(o.dir, node).Alive() }
-	if o.begun.Load() && slices.ContainsFunc(o.nodes, isAlive) {
+	if o.killed.Load() && slices.ContainsFunc(o.nodes, isAlive) {
 		o.ended.Store(true)
 	}
 	return !o.ended.Load()
@@ -34,7 +34,7 @@ func (o *outage) lasts() bool {
 // resumeOutage continues the outage that a previous gateway has saved with its rule. See [gateway.Config].
 func (s *Server) resumeOutage(rule rules.Rule) (lasts func() bool) {
 	o := &outage{dir: s.dir, ruleID: rule.ID}
-	o.begun.Store(true)
+	o.killed.Store(true)
 	exists := false
 	if file, err := layout.ReadCluster(s.dir); err == nil {
 		if region, ok := file.Region(rule.Region); ok {

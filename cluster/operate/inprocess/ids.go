@@ -32,11 +32,11 @@ func (s *idSources) forNode(dir layout.Dir, name string) (func(account string, b
 	if !r.Bootstrapped || s.byRegion[r.Name] == nil { // the Region is new, or was reset
 		s.byRegion[r.Name] = region.SeededIDs(r.Name + "/" + file.Fixed.IDs)
 	}
-	return s.draw(r.Name), nil
+	return s.generator(r.Name), nil
 }
 
-// draw returns a function that draws from a Region's current sequence, which all of its nodes share.
-func (s *idSources) draw(region string) func(account string, b []byte) {
+// generator returns a function that generates IDs from a Region's current sequence, which all of its nodes share.
+func (s *idSources) generator(region string) func(account string, b []byte) {
 	return func(account string, b []byte) {
 		s.mu.Lock()
 		defer s.mu.Unlock()

@@ -48,34 +48,34 @@ import (
 
 // Options configures an in-process cluster.
 type Options struct {
-	Folder string // data directory; empty means a temporary one, removed on Close
+	DataDir string // empty means a temporary one, removed on Close
 	// Run runs the named node until ctx is canceled.
 	Run func(ctx context.Context, dir layout.Dir, name string, log *slog.Logger) error
 	// Kill stops a node abruptly, before the context passed to Run is canceled. If Kill is nil,
 	// killed nodes shut down gracefully.
 	Kill func(name string) error
-	// Ended is called when a node stops on its own, and must release the node's pid file. If Ended
+	// OnNodeExit is called when a node stops on its own, and must release the node's pid file. If it
 	// is nil, such a stop fails the whole cluster.
-	Ended   func(name string, err error) error
-	Gateway gateway.Config // Start sets its File, Dir, Log and Console fields
+	OnNodeExit func(name string, err error) error
+	Gateway    gateway.Config // Start sets its File, Dir, Log and Console fields
 	// Console returns the web console handler for the gateway. Nil disables the console.
 	Console func(ctx context.Context, dir layout.Dir, program process.Program) http.Handler
-	// Fill, if not nil, seeds the cluster with initial data after Start and after each Reset. Client
+	// SeedCluster, if not nil, creates the initial data after Start and after each Reset. Client
 	// requests wait until it returns.
-	Fill func(ctx context.Context, c *operate.Cluster) error
-	Log  func(*layout.Cluster) *slog.Logger
+	SeedCluster func(ctx context.Context, c *operate.Cluster) error
+	Log         func(*layout.Cluster) *slog.Logger
 	// OnDemand starts any other AWS Region when a request needs it; see [Cluster.StartRegions]. Run
 	// must set node.Machine.Colocated, and the nodes' addresses must be in memory.
 	OnDemand bool
-	// FillRegions, if not nil, returns the Regions to start on demand before Fill.
-	FillRegions func() []string
+	// SeedRegions, if not nil, returns the Regions to start on demand before SeedCluster.
+	SeedRegions func() []string
 	// Maintain runs [operate.Cluster.Maintain], as a supervisor does.
 	Maintain bool
-	// Prepared, if not nil, is called when the data directory is taken, before any node starts.
-	Prepared func(ctx context.Context, c *operate.Cluster) error
-	// Closed, if not nil, is called at the end of Close, to release what the nodes shared. It is not
+	// OnPrepared, if not nil, is called when the data directory is taken, before any node starts.
+	OnPrepared func(ctx context.Context, c *operate.Cluster) error
+	// OnClose, if not nil, is called at the end of Close, to release what the nodes shared. It is not
 	// called if Start fails.
-	Closed func()
+	OnClose func()
 }
 
 // Cluster is a cluster that runs in the current process.
@@ -121,7 +121,7 @@ const maxStartAttempts = 5
 func Start(ctx context.Context, prepare func(dataDir string) (*operate.Cluster, error), o Options) (*Cluster, error) {
 	for attempt := 1; ; attempt++ {
 		c, err := startOnce(ctx, prepare, o)
-		if err == nil || o.Folder != "" || attempt == maxStartAttempts || !errors.Is(err, syscall.EADDRINUSE) {
+		if err == nil || o.DataDir != "" || attempt == maxStartAttempts || !errors.Is(err, syscall.EADDRINUSE) {
 			return c, err
 		}
 	}
@@ -143,7 +143,7 @@ func startOnce(ctx context.Context, prepare func(string) (*operate.Cluster, erro
 		stopMaintenance: func() {},
 	}
 	c.close = sync.OnceValue(c.shutDown)
-	dataDir := o.Folder
+	dataDir := o.DataDir
 	if dataDir == "" {
 		temp, remove, err := newTempDir()
 		if err != nil {
@@ -161,7 +161,7 @@ func startOnce(ctx context.Context, prepare func(string) (*operate.Cluster, erro
 	c.Program.Keeper = c // c starts and stops the nodes, as goroutines instead of processes
 	// Starting a Region when a request first needs it requires that the nodes' network can be in memory.
 	c.options.OnDemand = o.OnDemand && nodenet.Supports(c.File)
-	c.fixed = c.File.Fixed // for reproducible runs: a fixed clock and a seed for IDs, if any
+	c.fixed = c.File.Fixed
 	c.seedRequestIDs(c.fixed)
 	c.log = o.Log(c.File)
 	// runCtx outlives ctx, and is canceled if a node or the gateway fails.
@@ -169,9 +169,9 @@ func startOnce(ctx context.Context, prepare func(string) (*operate.Cluster, erro
 	if err := c.owner.Do(ctx, c.start); err != nil { // owner serializes all starts and stops of nodes
 		return nil, errors.Join(err, c.Close())
 	}
-	if o.Closed != nil { // add this callback to Close only now, because a failed start must not call it
+	if o.OnClose != nil { // add this callback to Close only now, because a failed start must not call it
 		c.close = sync.OnceValue(func() error {
-			defer o.Closed()
+			defer o.OnClose()
 			return c.shutDown()
 		})
 	}
@@ -189,11 +189,11 @@ func claim(dir layout.Dir) error {
 }
 
 // start starts the nodes, the gateway and the maintenance tasks, waits until every Region is ready, and
-// creates the initial data with Options.Fill. The gateway delays client requests until start returns. After
+// creates the initial data with Options.SeedCluster. The gateway delays client requests until start returns. After
 // an error, the caller must close the cluster.
 func (c *Cluster) start(ctx context.Context) error {
-	if c.options.Prepared != nil { // the caller's hook, which runs before any node starts
-		if err := c.options.Prepared(ctx, c.Cluster); err != nil {
+	if c.options.OnPrepared != nil {
+		if err := c.options.OnPrepared(ctx, c.Cluster); err != nil {
 			return err
 		}
 	}
@@ -221,7 +221,7 @@ func (c *Cluster) start(ctx context.Context) error {
 		}
 	}
 	if c.options.OnDemand {
-		config.StartRegions = c.StartRegions // lets the gateway start a Region when a request first needs it
+		config.StartRegions = c.StartRegions
 	}
 	if err := c.startGateway(config); err != nil {
 		return err
@@ -231,7 +231,7 @@ func (c *Cluster) start(ctx context.Context) error {
 	if err := c.unlessFailed(ctx, c.AwaitReady); err != nil { // stops waiting if a node or the gateway fails
 		return err
 	}
-	return c.fill(ctx)
+	return c.seed(ctx)
 }
 
 func (c *Cluster) startMaintenance() {
@@ -281,17 +281,17 @@ func (c *Cluster) recordGatewayFailure(err error) {
 	startfail.RecordFinal(c.Dir, startfail.Gateway, err.Error())
 }
 
-// fill seeds a ready cluster with Options.Fill.
-func (c *Cluster) fill(ctx context.Context) error {
-	if c.options.Fill == nil {
+// seed runs Options.SeedCluster on a ready cluster.
+func (c *Cluster) seed(ctx context.Context) error {
+	if c.options.SeedCluster == nil {
 		return nil
 	}
-	if c.options.FillRegions != nil {
-		if err := c.StartRegions(ctx, c.options.FillRegions()...); err != nil {
+	if c.options.SeedRegions != nil {
+		if err := c.StartRegions(ctx, c.options.SeedRegions()...); err != nil {
 			return err
 		}
 	}
-	return c.options.Fill(ctx, c.Cluster)
+	return c.options.SeedCluster(ctx, c.Cluster)
 }
 
 // seedRequestIDs makes request IDs deterministic if fixed has an ID seed, and random otherwise.
@@ -333,7 +333,7 @@ func (c *Cluster) reset(ctx context.Context, fixed layout.Fixed) (err error) {
 	if err := c.restartEmpty(ctx, fixed); err != nil {
 		return err
 	}
-	fillErr := c.fill(ctx)
+	fillErr := c.seed(ctx)
 	if fillErr == nil || c.runCtx.Err() != nil {
 		return fillErr
 	}
@@ -398,8 +398,8 @@ func (c *Cluster) parseResetQuery(q url.Values) (layout.Fixed, error) {
 
 // resetOnRequest serves both of the control API's routes for a reset. Every error is a [*controlapi.Error].
 func (c *Cluster) resetOnRequest(ctx context.Context, query url.Values) error {
-	if c.options.Folder != "" {
-		message := "Nothing was reset: this cluster stores its data in " + c.options.Folder +
+	if c.options.DataDir != "" {
+		message := "Nothing was reset: this cluster stores its data in " + c.options.DataDir +
 			". Only a cluster started without --data can be reset."
 		return &controlapi.Error{Status: http.StatusConflict, Message: message}
 	}
@@ -463,7 +463,7 @@ func (c *Cluster) running(name string) *component {
 
 // startComponent runs a node or the gateway in a new goroutine, unless it is already running. If run
 // returns before it is canceled, the whole cluster fails, unless the component is a node and
-// Options.Ended handles its exit.
+// Options.OnNodeExit handles its exit.
 func (c *Cluster) startComponent(name string, role process.Role, run func(context.Context) error) error {
 	if p := c.running(name); p != nil && p.ctx.Err() != nil {
 		<-p.removed // the previous instance is still stopping
@@ -488,9 +488,9 @@ func (c *Cluster) startComponent(name string, role process.Role, run func(contex
 		if err == nil {
 			err = errors.New("stopped by a shutdown request")
 		}
-		if isNode := name != gatewayComponent; isNode && c.options.Ended != nil {
+		if isNode := name != gatewayComponent; isNode && c.options.OnNodeExit != nil {
 			// Unregister the node and report its exit. The cluster then fails only if Ended returns an error.
-			reportExit := func() error { return c.options.Ended(name, err) }
+			reportExit := func() error { return c.options.OnNodeExit(name, err) }
 			err = c.removeComponent(name, p, reportExit)
 		}
 		if err != nil {
@@ -569,7 +569,7 @@ func (c *Cluster) shutDown() error {
 	c.owner.Close()
 	c.stopMaintenance()
 	defer adminapi.Disconnect(c.Dir)
-	if c.options.Folder == "" && c.gateway != nil {
+	if c.options.DataDir == "" && c.gateway != nil {
 		c.finishRecording()
 	}
 	return errors.Join(

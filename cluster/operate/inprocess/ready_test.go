@@ -13,7 +13,7 @@ import (
 func TestStartupWaitIsShort(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		start := time.Now()
-		bubbletest.New(t, bubbletest.Options{Options: operate.Options{Nodes: 1, Fleeting: true}})
+		bubbletest.New(t, bubbletest.Options{Options: operate.Options{Nodes: 1, Ephemeral: true}})
 		if waited := time.Since(start); waited > 100*time.Millisecond {
 			t.Errorf("startup waited %v, want at most 100ms", waited)
 		}

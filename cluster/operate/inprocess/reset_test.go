@@ -39,9 +39,9 @@ func TestResetClearsState(t *testing.T) {
 			if keys := us.Keys(); len(keys) > 0 {
 				t.Errorf("keys remain after reset: %v", keys)
 			}
-			made, err := us.Describe(us.Make(false))
-			if kmstest.OK(t, err); time.Since(*made.CreationDate).Abs() > time.Minute {
-				t.Errorf("clock was not reset: new key has creation date %v", made.CreationDate)
+			created, err := us.Describe(us.Make(false))
+			if kmstest.OK(t, err); time.Since(*created.CreationDate).Abs() > time.Minute {
+				t.Errorf("clock was not reset: new key has creation date %v", created.CreationDate)
 			}
 		}
 		c.Verify()

@@ -48,8 +48,8 @@ type ServeConfig struct {
 	// Serve sets Gateway.Near, and the fields that [Start] sets.
 	Gateway gateway.Config
 	Console func(ctx context.Context, dir layout.Dir, program process.Program) http.Handler // may be nil
-	// Prepared, if not nil, is called when the data directory is taken, before any node starts.
-	Prepared func(context.Context, *operate.Cluster) error
+	// OnPrepared, if not nil, is called when the data directory is taken, before any node starts.
+	OnPrepared func(context.Context, *operate.Cluster) error
 
 	// RunNode runs a node until ctx is canceled. Nil means [RunNode].
 	RunNode func(ctx context.Context, dir layout.Dir, name string, on node.Machine, log *slog.Logger) error
@@ -102,7 +102,7 @@ func (c *ServeConfig) load() (err error) {
 	if err := c.Load(); err != nil { // the flags shared with `meridian up`
 		return err
 	}
-	c.Fixed, err = operate.ParseFixed(c.clock, c.ids) // a fixed clock and a seed for IDs, for deterministic runs
+	c.Fixed, err = operate.ParseFixed(c.clock, c.ids)
 	if err != nil {
 		return fmt.Errorf("%w: %w", operate.ErrUsage, err)
 	}
@@ -110,7 +110,7 @@ func (c *ServeConfig) load() (err error) {
 		return fmt.Errorf("%w: --%s and --%s require an in-memory cluster and cannot be used with --data",
 			operate.ErrUsage, FixedClock, FixedIDs)
 	}
-	c.Fleeting = c.Dir == "" // an in-memory cluster ends with this process
+	c.Ephemeral = c.Dir == ""
 	stored := storedCluster(c.Dir)
 	c.chooseLayout(stored)
 	if c.Listen == nil { // listen on loopback, even if an earlier start stored another address
@@ -121,7 +121,7 @@ func (c *ServeConfig) load() (err error) {
 	}
 	// The gateway reaches the nodes in this process without a socket.
 	c.Gateway.Near = new(forward.LocalNodes)
-	if c.WaitForReplicas { // delay ReplicateKey's response until the replica is usable
+	if c.WaitForReplicas {
 		c.Gateway.Intercept = c.waitForReplicas
 	}
 	if c.Output == nil {
@@ -188,33 +188,33 @@ func Serve(ctx context.Context, c *ServeConfig) (*Cluster, error) {
 		baseMachine = c.machine(dir)
 		baseMachine.Generator = shared.Generator
 		// program says how to reach the nodes: their network, and the list of those in this process (Near).
-		program := process.Program{Network: baseMachine.Network, Near: baseMachine.Near}
+		program := process.Program{Network: baseMachine.Network, LocalNodes: baseMachine.Near}
 		prepared, err = operate.Prepare(dataDir, c.Options, program, c.Note)
 		return prepared, err
 	}
 	var ids idSources // generators of reproducible IDs, for --fixed-ids
 	o := Options{
-		Folder:   c.Dir,
-		Gateway:  c.Gateway,
-		Console:  c.Console,
-		OnDemand: c.OnDemand, // start a Region when a request first needs it
-		Maintain: true,       // run a supervisor's background work, such as scheduled backups
-		Log:      c.logger,
-		Prepared: c.prepared, // applies the remaining flags, before any node starts
-		Fill:     c.Finish,   // creates the seed file's keys, before any client is served
-		Closed:   releaseKeys,
+		DataDir:     c.Dir,
+		Gateway:     c.Gateway,
+		Console:     c.Console,
+		OnDemand:    c.OnDemand,
+		Maintain:    true,
+		Log:         c.logger,
+		OnPrepared:  c.prepared, // applies the remaining flags, before any node starts
+		SeedCluster: c.Finish,   // creates the seed file's keys, before any client is served
+		OnClose:     releaseKeys,
 		Run: func(ctx context.Context, dir layout.Dir, name string, log *slog.Logger) error {
-			drawID, err := ids.forNode(dir, name)
+			generateID, err := ids.forNode(dir, name)
 			if err != nil {
 				return err
 			}
 			machine := baseMachine
-			machine.DrawID = drawID
+			machine.DrawID = generateID
 			return c.RunNode(ctx, dir, name, machine, log)
 		},
 	}
-	if c.Seeds != nil { // the Regions of the seed file's keys must be started before Fill
-		o.FillRegions = c.Seeds.Regions
+	if c.Seeds != nil { // the Regions of the seed file's keys must be started first
+		o.SeedRegions = c.Seeds.Regions
 	}
 	server, err := Start(ctx, prepare, o)
 	if err != nil {
@@ -264,8 +264,8 @@ func (c *ServeConfig) prepared(ctx context.Context, cl *operate.Cluster) error {
 	if err == nil && keys.Work && keys.Why != "" && nodenet.Supports(cl.File) { // otherwise the nodes report it
 		c.warn("the access key " + sigv4.DevelopmentAccessKeyID + " works, although " + keys.Why)
 	}
-	if c.Prepared != nil {
-		return c.Prepared(ctx, cl)
+	if c.OnPrepared != nil {
+		return c.OnPrepared(ctx, cl)
 	}
 	return nil
 }

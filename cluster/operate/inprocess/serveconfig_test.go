@@ -60,7 +60,7 @@ func TestDefaults(t *testing.T) {
 		s := startServer(t, &ServeConfig{
 			Network:     memnet.New().Host(),
 			DefaultPort: 5200,
-			Prepared: func(context.Context, *operate.Cluster) error {
+			OnPrepared: func(context.Context, *operate.Cluster) error {
 				prepared = true
 				return nil
 			},

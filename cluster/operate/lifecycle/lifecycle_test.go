@@ -24,9 +24,9 @@ func TestOperationsRunOneAtATime(t *testing.T) {
 		})
 		synctest.Wait()
 
-		impatient, cancel := context.WithTimeout(t.Context(), time.Second)
+		shortCtx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		if err := o.Do(impatient, nothing); !errors.Is(err, context.DeadlineExceeded) {
+		if err := o.Do(shortCtx, nothing); !errors.Is(err, context.DeadlineExceeded) {
 			t.Errorf("Do with an expiring context = %v", err)
 		}
 		if err := o.Do(finished, nothing); err != nil || time.Since(start) != time.Minute {

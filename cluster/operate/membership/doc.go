@@ -2,7 +2,7 @@
 // configuration, cluster.json and the node directories consistent with each other.
 //
 // The coordinator host is the machine that holds cluster.json. A [Manager] runs on that host. Other
-// machines call [Join] to receive a node from it.
+// machines call [Join] to receive a node from it. A Region's life is its recovery epoch.
 //
 // Every membership command is built from four steps. Each step first checks the current state, so
 // rerunning an interrupted command resumes it.

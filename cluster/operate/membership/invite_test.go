@@ -13,15 +13,15 @@ import (
 	"github.com/meridian-kms/meridian/region/peer/trust"
 )
 
-// invite invites a machine as place, and runs guest with the token meanwhile.
-func (c *fakeCluster) invite(ctx context.Context, place string, guest func(trust.Token)) (Addition, error) {
+// invite invites a machine as place, and runs join with the token meanwhile.
+func (c *fakeCluster) invite(ctx context.Context, place string, join func(trust.Token)) (Addition, error) {
 	done := make(chan struct{})
 	added, err := c.manager().Invite(ctx, place, false, time.Minute, func(text string) {
 		token, err := trust.ParseToken(text)
 		must(c.t, err)
 		go func() {
 			defer close(done)
-			guest(token)
+			join(token)
 		}()
 	})
 	<-done

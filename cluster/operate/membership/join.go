@@ -146,7 +146,7 @@ func rejoin(
 	if err != nil {
 		return name, nil // the node reports the error itself at startup
 	}
-	req.Has, req.ClusterID = f.ID, f.ClusterID
+	req.ExistingID, req.ClusterID = f.ID, f.ClusterID
 	req.Life = knownLife(d, req.Region)
 	reqCtx, cancel := context.WithTimeout(ctx, rejoinTimeout)
 	defer cancel()
@@ -178,7 +178,7 @@ func rejoin(
 	}
 }
 
-// knownLife returns a Region's life (recovery epoch) according to d's cluster.json, or 0 if that is unknown.
+// knownLife returns a Region's life according to d's cluster.json, or 0 if that is unknown.
 func knownLife(d layout.Dir, region string) uint64 {
 	c, err := layout.ReadCluster(d)
 	if err != nil {
@@ -197,7 +197,7 @@ func requestJoin(ctx context.Context, token trust.Token, req JoinRequest) (got J
 		return got, err
 	}
 	urlPath := joinPath
-	if req.Has != "" {
+	if req.ExistingID != "" {
 		urlPath = rejoinPath
 	}
 	r, err := http.NewRequestWithContext(ctx, http.MethodPost, "https://"+token.Addr+urlPath, bytes.NewReader(payload))
@@ -215,7 +215,7 @@ func requestJoin(ctx context.Context, token trust.Token, req JoinRequest) (got J
 	}
 	defer resp.Body.Close()
 	got, err = readJoinResponse(resp)
-	if err != nil || req.Has == "" || len(got.Files) == 0 {
+	if err != nil || req.ExistingID == "" || len(got.Files) == 0 {
 		return got, err
 	}
 	// A coordinator reports no version, and an old one offers a new node without this check.

@@ -171,7 +171,7 @@ func TestJoinAsRecoveryEnds(t *testing.T) {
 		must(t, os.MkdirAll(datadir.NodeStaging(c.dir, east), 0o700))
 		c.edit(func(r *layout.Region) { r.Nodes = r.Nodes[:1] })
 		c.stop(1)
-		resp, err := m.HandleJoin(t.Context(), JoinRequest{Region: east, Host: machineA, Has: dropped.ID})
+		resp, err := m.HandleJoin(t.Context(), JoinRequest{Region: east, Host: machineA, ExistingID: dropped.ID})
 		if err == nil {
 			t.Errorf("the machine keeps the node %s, which the recovery dropped", resp.Node)
 		}
@@ -248,7 +248,7 @@ func TestRejoinWaitsOnlyForRecovery(t *testing.T) {
 	inCluster(t, "1 2@"+machineA, func(t *testing.T, c *fakeCluster) {
 		wantKept := func(when string) {
 			t.Helper()
-			resp, err := c.handleJoin(JoinRequest{Host: machineA, Has: "id-2"})
+			resp, err := c.handleJoin(JoinRequest{Host: machineA, ExistingID: "id-2"})
 			if err != nil || resp.Node != nodeName(2) || len(resp.Files) > 0 {
 				t.Errorf("%s: got node %q with %d files: %v", when, resp.Node, len(resp.Files), err)
 			}
@@ -258,7 +258,7 @@ func TestRejoinWaitsOnlyForRecovery(t *testing.T) {
 		wantKept("while a command waits for a leader")
 
 		must(t, os.Mkdir(datadir.NodeStaging(c.dir, east), 0o700))
-		_, err := c.handleJoin(JoinRequest{Host: machineA, Has: "id-2"})
+		_, err := c.handleJoin(JoinRequest{Host: machineA, ExistingID: "id-2"})
 		wantError(t, err, errLocked, "*")
 
 		unlock()
@@ -483,7 +483,7 @@ func TestWrongRegionKeepsNode(t *testing.T) {
 	inCluster(t, "1 2@"+machineA, func(t *testing.T, c *fakeCluster) {
 		m := c.manager()
 		m.File.Regions = append(m.File.Regions, layout.Region{Name: "eu-west-1", Bootstrapped: true})
-		resp, err := m.HandleJoin(t.Context(), JoinRequest{Region: "eu-west-1", Host: machineA, Has: "id-2"})
+		resp, err := m.HandleJoin(t.Context(), JoinRequest{Region: "eu-west-1", Host: machineA, ExistingID: "id-2"})
 		if err != nil || resp.Node != nodeName(2) || len(resp.Files) > 0 {
 			t.Errorf("got node %q with %d files: %v", resp.Node, len(resp.Files), err)
 		}

@@ -44,9 +44,9 @@ type JoinRequest struct {
 	// Attempt is a random ID of the requesting process. A retry with the same ID may receive the
 	// same node again, because that process cannot have started the node yet.
 	Attempt string `json:"attempt,omitempty"`
-	// Has is the ID of the node whose directory the machine already holds, if any.
-	Has string `json:"has,omitempty"`
-	// ClusterID is the cluster of that node, and Life is its Region's life (recovery epoch) as the machine
+	// ExistingID is the ID of the node whose directory the machine already holds, if any.
+	ExistingID string `json:"has,omitempty"`
+	// ClusterID is the cluster of that node, and Life is its Region's life as the machine
 	// knows it, or 0. Earlier releases send neither.
 	ClusterID string `json:"clusterId,omitempty"`
 	Life      uint64 `json:"life,omitempty"`
@@ -256,13 +256,13 @@ func (m *Manager) HandleJoin(ctx context.Context, req JoinRequest) (resp JoinRes
 	if !ok {
 		return resp, fmt.Errorf("the cluster has no Region %.80q: choose one with --region", req.Region)
 	}
-	if req.Has != "" { // the ID of the node that the machine already has
+	if req.ExistingID != "" {
 		region, err = m.regionAfterRecovery(region) // a recovery may drop that node
 		if err != nil {
 			return resp, err
 		}
 		for _, name := range m.File.Nodes() { // of all Regions, because the machine may have named the wrong one
-			if n, _ := m.File.Node(name); n.ID == req.Has {
+			if n, _ := m.File.Node(name); n.ID == req.ExistingID {
 				return JoinResponse{Node: name}, nil
 			}
 		}

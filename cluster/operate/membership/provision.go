@@ -94,7 +94,7 @@ func (m *Manager) provision(ctx context.Context, n layout.Node) (placed layout.N
 	if err := m.evict(ctx, old); err != nil {
 		return n, "", err
 	}
-	m.excuseAuditLog(old, ring)
+	m.recordStaleAuditEnd(old, ring)
 	if aside, err = m.retireNodeDir(n.Name, datadir.LostSuffix); err != nil {
 		return n, "", err
 	}
@@ -186,9 +186,9 @@ func (m *Manager) copyRing(ctx context.Context, source, n layout.Node, lock *key
 	return store.Create(ring, rand.Reader)
 }
 
-// excuseAuditLog records the end of a stopped node's audit log if its files are an older copy. `meridian verify` would
-// otherwise take the missing records for tampering, for as long as the old directory exists.
-func (m *Manager) excuseAuditLog(n layout.Node, ring *keyring.Ring) {
+// recordStaleAuditEnd records the end of a stopped node's audit log if its files are an older copy. `meridian verify`
+// would otherwise take the missing records for tampering, for as long as the old directory exists.
+func (m *Manager) recordStaleAuditEnd(n layout.Node, ring *keyring.Ring) {
 	dir := m.Dir.Node(n.Name)
 	if !datadir.Exists(dir.Audit()) || survivor.CheckWatermark(m.Dir, m.File, n) == nil {
 		return

@@ -51,7 +51,7 @@ func (m *Manager) checkRemoved(req JoinRequest) error {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	if slices.ContainsFunc(removed, func(e fs.DirEntry) bool { return e.Name() == req.Has }) {
+	if slices.ContainsFunc(removed, func(e fs.DirEntry) bool { return e.Name() == req.ExistingID }) {
 		return nil
 	}
 	return foreignError{

@@ -74,20 +74,20 @@ func TestApplyResumes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		regions := []string{east, west}
 		c := bubbletest.New(t, bubbletest.Options{Options: operate.Options{Regions: regions, Nodes: 1}})
-		plant := func(operation string) (seed.Summary, error) {
+		apply := func(operation string) (seed.Summary, error) {
 			f, err := seed.Parse([]byte(strings.Replace(file, "OPERATION", operation, 1)), builtin.Set())
 			kmstest.OK(t, err)
 			kmstest.OK(t, f.AssignRegions(regions))
 			return f.Apply(t.Context(), c.Client())
 		}
-		if _, err := plant("Sign"); err == nil {
+		if _, err := apply("Sign"); err == nil {
 			t.Fatal("a symmetric key accepted a grant for Sign")
 		}
 		_, err := c.KMS(east).Encrypt(t.Context(), &kms.EncryptInput{KeyId: new(sharedKey), Plaintext: []byte("order")})
 		kmstest.Refused(t, err, "AccessDeniedException")
 
-		for _, want := range []seed.Summary{{Made: 1}, {Left: 1}} {
-			if got, err := plant("Encrypt"); err != nil || got != want {
+		for _, want := range []seed.Summary{{Created: 1}, {Skipped: 1}} {
+			if got, err := apply("Encrypt"); err != nil || got != want {
 				t.Fatalf("got %+v, %v; want %+v", got, err, want)
 			}
 		}
@@ -109,7 +109,7 @@ func TestApplyResumesPendingDeletion(t *testing.T) {
 		}
 		_, err := c.KMS(east).ScheduleKeyDeletion(t.Context(), &kms.ScheduleKeyDeletionInput{KeyId: new(numberedKey(0))})
 		kmstest.OK(t, err)
-		for _, want := range []seed.Summary{{Made: 1}, {Left: 1}} {
+		for _, want := range []seed.Summary{{Created: 1}, {Skipped: 1}} {
 			if got, err := applyKeys(t, c, "pendingDeletion: true, "+grantOf("Decrypt")); err != nil || got != want {
 				t.Fatalf("got %+v, %v; want %+v", got, err, want)
 			}
@@ -174,7 +174,7 @@ func TestApplyManyKeysIsIdempotent(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const keys = 80 // more than are seeded at a time
 		c := twoRegions(t, layout.Fixed{})
-		for _, want := range []seed.Summary{{Made: keys}, {Left: keys}} {
+		for _, want := range []seed.Summary{{Created: keys}, {Skipped: keys}} {
 			if got, err := applyKeys(t, c, fullKeys(keys)...); err != nil || got != want {
 				t.Fatalf("got %+v, %v; want %+v", got, err, want)
 			}

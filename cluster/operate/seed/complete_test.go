@@ -49,14 +49,14 @@ func TestApplyChecksKeysInBulk(t *testing.T) {
 			}))
 			return n
 		}
-		apply(unchanged+"  - {keyId: "+newReplica+"}\n", seed.Summary{Made: 5})
+		apply(unchanged+"  - {keyId: "+newReplica+"}\n", seed.Summary{Created: 5})
 		for region, alias := range map[string]string{east: "alias/b", west: "alias/c"} {
 			_, err := c.KMS(region).DeleteAlias(ctx, &kms.DeleteAliasInput{AliasName: &alias})
 			kmstest.OK(t, err)
 		}
 		before := map[string]int{intact: requestsAbout(intact), oneRegion: requestsAbout(oneRegion)}
 
-		apply(unchanged+"  - {keyId: "+newReplica+", replicas: [{region: eu-west-1}]}\n", seed.Summary{Left: 5})
+		apply(unchanged+"  - {keyId: "+newReplica+", replicas: [{region: eu-west-1}]}\n", seed.Summary{Skipped: 5})
 		for key, n := range before {
 			if after := requestsAbout(key); n == 0 || after != n {
 				t.Errorf("the audit log had %d requests about %s and has %d, want some and no more", n, key, after)

@@ -26,7 +26,7 @@ type Export struct {
 	File    []byte   // a seed file
 	Keys    int      // the number of keys in File, not counting replicas
 	Regions []string // the Regions that a cluster needs to load File
-	Left    []string // the keys and settings that File omits, each with the reason
+	Omitted []string // the keys and settings that File omits, each with the reason
 	Changed []string // the settings that File has in a different form than the account
 }
 
@@ -85,7 +85,7 @@ func (s *scanner) export(ctx context.Context, primitives primitive.Set) (*Export
 			used[x.Region] = true
 		}
 	}
-	t := &Export{Keys: len(keys), Left: s.omitted.lines(), Changed: s.changed.lines()}
+	t := &Export{Keys: len(keys), Omitted: s.omitted.lines(), Changed: s.changed.lines()}
 	t.Regions = slices.DeleteFunc(slices.Clone(s.regions), func(region string) bool { return !used[region] })
 	body := encode(keys)
 	t.File = append(t.header(s.URL, s.regions), body...)
@@ -100,7 +100,7 @@ func (t *Export) header(url string, regions []string) []byte {
 	e.line(0, "# The keys of an account, read from %s in %s.", printable(url), strings.Join(regions, ", "))
 	e.line(0, "# The key IDs are the same, but the key material is new and cannot decrypt the account's ciphertexts.")
 	e.line(0, "# IAM policies are not included, although most key policies delegate to them.")
-	for _, line := range t.Left {
+	for _, line := range t.Omitted {
 		e.line(0, "# left out: %s", line)
 	}
 	for _, line := range t.Changed {
@@ -143,7 +143,7 @@ func (s *scanner) assemble(sources []*source) *Key {
 	create.Policy = primary.policy
 	create.Tags = primary.tags
 	k := &Key{
-		Account:       primary.to, // the account ID after any replacement
+		Account:       primary.to,
 		Region:        primary.region,
 		ID:            primary.id,
 		Create:        &create,

@@ -75,8 +75,8 @@ func TestFrom(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if len(exported.Left) != 3 || !strings.Contains(exported.Left[0], "its primary is in a Region that was not read") {
-		t.Errorf("left out: %q", exported.Left)
+	if len(exported.Omitted) != 3 || !strings.Contains(exported.Omitted[0], "its primary is in a Region that was not read") {
+		t.Errorf("left out: %q", exported.Omitted)
 	}
 	if _, err := seed.Parse(exported.File, builtin.Set()); err != nil || bytes.Contains(exported.File, []byte("000000000000")) {
 		t.Errorf("%v in\n%s", err, exported.File)
@@ -125,8 +125,8 @@ func TestFromAWSAccount(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if len(exported.Left) != 1 || !strings.Contains(exported.Left[0], two+" in us-east-1: it is in a key store") {
-		t.Errorf("left out: %q", exported.Left)
+	if len(exported.Omitted) != 1 || !strings.Contains(exported.Omitted[0], two+" in us-east-1: it is in a key store") {
+		t.Errorf("left out: %q", exported.Omitted)
 	}
 	file, err := seed.Parse(exported.File, builtin.Set())
 	if err != nil || len(file.Keys) != 1 {

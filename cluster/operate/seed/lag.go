@@ -14,10 +14,10 @@ import (
 )
 
 const (
-	// settleTimeout limits the wait for the last replication messages before the lag profile returns.
-	settleTimeout = 5 * time.Second
+	// convergeTimeout limits the wait for the last replication messages before the lag profile returns.
+	convergeTimeout = 5 * time.Second
 	// An exemption is a lease, so it also ends if the run is killed. A renewal also reaches a new leader.
-	exemptionLease   = 2 * settleTimeout
+	exemptionLease   = 2 * convergeTimeout
 	exemptionRenewal = time.Second
 )
 
@@ -71,9 +71,9 @@ func (e *lagExemptions) close(ctx context.Context) {
 	if e == nil || len(e.keys) == 0 {
 		return
 	}
-	settle, cancel := context.WithTimeout(ctx, settleTimeout)
+	waitCtx, cancel := context.WithTimeout(ctx, convergeTimeout)
 	defer cancel()
-	_ = converge.Wait(settle, 0, e.pollBacklogs) // what is still pending continues under the profile
+	_ = converge.Wait(waitCtx, 0, e.pollBacklogs) // what is still pending continues under the profile
 
 	ctx, cancel = context.WithTimeout(context.WithoutCancel(ctx), electionWait)
 	defer cancel()

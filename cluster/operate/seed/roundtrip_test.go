@@ -106,14 +106,14 @@ func TestFromRoundTripsThroughParse(t *testing.T) {
 			exported := export(t, a, east)
 			keys := parse(t, exported.File)
 			if len(keys) != len(want) {
-				t.Fatalf("%d of %d keys; left out %q", len(keys), len(want), exported.Left)
+				t.Fatalf("%d of %d keys; left out %q", len(keys), len(want), exported.Omitted)
 			}
 			for _, k := range keys {
 				got := hostileKey{deref(k.Create.Description), deref(k.Create.Policy), map[string]string{}, k.Grants[0].Constraints.EncryptionContextSubset}
 				for _, tag := range k.Create.Tags {
 					got.tags[*tag.TagKey] = *tag.TagValue
 				}
-				checkKey(t, k.ID, got, want[k.ID], exported.Left)
+				checkKey(t, k.ID, got, want[k.ID], exported.Omitted)
 			}
 		})
 	}
@@ -137,7 +137,7 @@ func TestFromRoundTripsThroughCluster(t *testing.T) {
 		for _, tag := range tags.Tags {
 			got.tags[*tag.TagKey] = aws.ToString(tag.TagValue)
 		}
-		checkKey(t, id, got, want[id], exported.Left)
+		checkKey(t, id, got, want[id], exported.Omitted)
 	}
 }
 

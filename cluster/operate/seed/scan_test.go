@@ -30,7 +30,7 @@ func TestFromGrantPrincipals(t *testing.T) {
 		object{"GranteePrincipal": "AWS Internal"},
 		object{"GranteePrincipal": "AROAEXAMPLE123456789A"},
 	)}), east)
-	wantLines(t, exported.Left, "grant for AROAEXAMPLE123456789A", "(2 times)")
+	wantLines(t, exported.Omitted, "grant for AROAEXAMPLE123456789A", "(2 times)")
 	wantLines(t, exported.Changed, `retiring principal "AWS Internal"`)
 	out, err := serve(t, exported.File, east).In(east).As(owner, "test").ListGrants(t.Context(), &kms.ListGrantsInput{KeyId: new(firstKey)})
 	kmstest.OK(t, err)
@@ -88,10 +88,10 @@ func TestFromListsOmissions(t *testing.T) {
 				}
 				return map[string]object{"ListKeys": keyList(firstKey, secondKey), "ListAliases": aliasList("alias/orders", secondKey)}[operation]
 			}, east)
-			if exported.Keys != c.keys || len(exported.Left) != 1 || !strings.Contains(string(exported.File), "# left out: "+secondKey) {
+			if exported.Keys != c.keys || len(exported.Omitted) != 1 || !strings.Contains(string(exported.File), "# left out: "+secondKey) {
 				t.Fatalf("%s: want %d keys and one omission in\n%s", c.left, c.keys, exported.File)
 			}
-			wantLines(t, []string{strings.Replace(exported.Left[0], ", without a message", "", 1)}, c.left)
+			wantLines(t, []string{strings.Replace(exported.Omitted[0], ", without a message", "", 1)}, c.left)
 		})
 	}
 }
@@ -108,8 +108,8 @@ func TestFromRetries(t *testing.T) {
 					failures++
 					return apiError(code)
 				}, east)
-				if exported.Keys != 1 || len(exported.Left) > 0 {
-					t.Errorf("%s from %s: %d keys, left out %q", code, failing, exported.Keys, exported.Left)
+				if exported.Keys != 1 || len(exported.Omitted) > 0 {
+					t.Errorf("%s from %s: %d keys, left out %q", code, failing, exported.Keys, exported.Omitted)
 				}
 			})
 		}
@@ -152,7 +152,7 @@ func TestFromInconsistentLists(t *testing.T) {
 	if keys := parse(t, exported.File); len(keys) != 2 || !slices.Equal(keys[1].Aliases, []string{"alias/new"}) {
 		t.Errorf("want each key once, and the alias on the unlisted key:\n%s", exported.File)
 	}
-	wantLines(t, exported.Left, "same ID is in "+east, "same ID is in "+east)
+	wantLines(t, exported.Omitted, "same ID is in "+east, "same ID is in "+east)
 }
 
 func TestFromImportedKeys(t *testing.T) {
@@ -256,7 +256,7 @@ func TestFromManagedKey(t *testing.T) {
 }
 
 func TestFromListsUnreadReplicas(t *testing.T) {
-	wantLines(t, export(t, replicated("AWS_KMS", "Enabled", "Enabled"), east).Left, west+": this replica is in a Region that was not read")
+	wantLines(t, export(t, replicated("AWS_KMS", "Enabled", "Enabled"), east).Omitted, west+": this replica is in a Region that was not read")
 }
 
 func TestFromOtherPartition(t *testing.T) {
@@ -264,7 +264,7 @@ func TestFromOtherPartition(t *testing.T) {
 	exported := export(t, responses(map[string]object{
 		"GetKeyPolicy": policyFor([]string{root, "AROAEXAMPLE123456789A"}, nil), "ListGrants": grantList(object{"GranteePrincipal": root}),
 	}), region)
-	wantLines(t, exported.Left)
+	wantLines(t, exported.Omitted)
 	wantLines(t, exported.Changed, "deleted principal AROAEXAMPLE123456789A")
 	out, err := serve(t, exported.File, region).In(region).As(owner, "test").GetKeyPolicy(t.Context(), &kms.GetKeyPolicyInput{KeyId: new(firstKey)})
 	kmstest.OK(t, err)

@@ -16,8 +16,8 @@ const concurrency = 64
 
 // Summary counts the keys that [File.Apply] created and skipped.
 type Summary struct {
-	Made int `json:"made"` // keys created or completed
-	Left int `json:"left"` // keys skipped because they exist or were deleted
+	Created int `json:"made"` // keys created or completed
+	Skipped int `json:"left"` // keys that exist or were deleted
 }
 
 // Apply creates the file's keys that do not exist in the cluster. An existing key gets only the
@@ -63,9 +63,9 @@ func (f *File) Apply(ctx context.Context, c *client.Client) (s Summary, err erro
 		case r.err != nil && err == nil:
 			err = fmt.Errorf("line %d: key %s: %w", f.Keys[i].Line, f.Keys[i].ID, r.err)
 		case r.done && r.created:
-			s.Made++
+			s.Created++
 		case r.done:
-			s.Left++ // already seeded, so left as it was
+			s.Skipped++
 		}
 	}
 	replicas.lag.close(ctx)

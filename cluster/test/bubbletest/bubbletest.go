@@ -48,7 +48,7 @@ type Options struct {
 	Change    func(*node.Config) // optional hook to edit each node's config before it starts
 	Gateway   gateway.Config     // see inprocess.Options.Gateway
 	// Rough, if non-nil, makes killed nodes crash in the middle of a write instead of immediately.
-	Rough *Rough
+	Rough *Crasher
 	// Failed is called when a node hits a fatal error, before the node restarts. If nil, a fatal
 	// error fails the test.
 	Failed func(name string, err error)
@@ -108,17 +108,17 @@ func New(t testing.TB, o Options) *Cluster {
 	if o.Network != nil {
 		program.Network = o.Network(clientHost)
 	}
-	prepare := func(folder string) (*operate.Cluster, error) {
-		return operate.Prepare(folder, o.Options, program, c.logf)
+	prepare := func(dataDir string) (*operate.Cluster, error) {
+		return operate.Prepare(dataDir, o.Options, program, c.logf)
 	}
 	var err error
 	c.Cluster, err = inprocess.Start(context.Background(), prepare, inprocess.Options{
-		Folder:  dir,
-		Gateway: o.Gateway,
-		Run:     c.run,
-		Kill:    c.kill,
-		Ended:   c.recordStartFailure,
-		Log:     func(*layout.Cluster) *slog.Logger { return c.log },
+		DataDir:    dir,
+		Gateway:    o.Gateway,
+		Run:        c.run,
+		Kill:       c.kill,
+		OnNodeExit: c.recordStartFailure,
+		Log:        func(*layout.Cluster) *slog.Logger { return c.log },
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -158,7 +158,7 @@ func (c *Cluster) kill(name string) error {
 	return c.Machines.Kill(name)
 }
 
-// EndCrashes calls [Rough.Stop] if the cluster has Options.Rough.
+// EndCrashes calls [Crasher.Stop] if the cluster has a Crasher.
 func (c *Cluster) EndCrashes() {
 	if c.options.Rough != nil {
 		c.options.Rough.Stop()

@@ -8,9 +8,9 @@ import (
 	"github.com/meridian-kms/meridian/region/node/nodetest"
 )
 
-// Rough injects randomized crashes. Killed nodes die in the middle of a write, by SIGKILL or power
+// Crasher injects randomized crashes. Killed nodes die in the middle of a write, by SIGKILL or power
 // loss, and often crash again while restarting. It requires Options.Crashable.
-type Rough struct {
+type Crasher struct {
 	mu      sync.Mutex
 	rand    *rand.Rand
 	Kills   int // number of crashes injected so far
@@ -22,10 +22,10 @@ type Rough struct {
 
 // OnCrash makes r call f for each crash, with the write that the crash interrupts, if any. It must be
 // called before r is used.
-func (r *Rough) OnCrash(f func(op string, powerLost bool)) { r.onCrash = f }
+func (r *Crasher) OnCrash(f func(op string, powerLost bool)) { r.onCrash = f }
 
 // NewRough returns a crash injector with the given random seed.
-func NewRough(seed uint64) *Rough { return &Rough{rand: rand.New(rand.NewPCG(seed, 0))} }
+func NewRough(seed uint64) *Crasher { return &Crasher{rand: rand.New(rand.NewPCG(seed, 0))} }
 
 // crashPoints lists the writes at which a node can be crashed, as prefixes of the names passed to
 // node.Machine.OnWrite.
@@ -38,14 +38,14 @@ var crashPoints = []string{
 // do.
 const crashPointTimeout = 2 * time.Second
 
-func (r *Rough) intN(n int) int {
+func (r *Crasher) intN(n int) int {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.rand.IntN(n)
 }
 
 // kill crashes a node at a random crash point, or after crashPointTimeout.
-func (r *Rough) kill(m *nodetest.Machines, name string) error {
+func (r *Crasher) kill(m *nodetest.Machines, name string) error {
 	op := crashPoints[r.intN(len(crashPoints))]
 	select {
 	case <-m.Trap(name, op):
@@ -55,7 +55,7 @@ func (r *Rough) kill(m *nodetest.Machines, name string) error {
 	return r.crash(m, name, op)
 }
 
-func (r *Rough) crash(m *nodetest.Machines, name, op string) error {
+func (r *Crasher) crash(m *nodetest.Machines, name, op string) error {
 	m.Disarm(name)
 	r.mu.Lock()
 	r.Kills++
@@ -72,7 +72,7 @@ func (r *Rough) crash(m *nodetest.Machines, name, op string) error {
 
 // Stop returns once no node is going to crash, unless it is killed. Each restart can arm another crash, so a series
 // of them would otherwise outlast the last fault.
-func (r *Rough) Stop() {
+func (r *Crasher) Stop() {
 	r.mu.Lock()
 	r.stopped = true
 	r.mu.Unlock()
@@ -80,7 +80,7 @@ func (r *Rough) Stop() {
 }
 
 // nodeStarted calls crashOnRestart in the background, unless r has been stopped.
-func (r *Rough) nodeStarted(m *nodetest.Machines, on *nodetest.Machine, name string) {
+func (r *Crasher) nodeStarted(m *nodetest.Machines, on *nodetest.Machine, name string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if !r.stopped {
@@ -89,7 +89,7 @@ func (r *Rough) nodeStarted(m *nodetest.Machines, on *nodetest.Machine, name str
 }
 
 // crashOnRestart crashes a node soon after it starts, with probability 1/3.
-func (r *Rough) crashOnRestart(m *nodetest.Machines, on *nodetest.Machine, name string) {
+func (r *Crasher) crashOnRestart(m *nodetest.Machines, on *nodetest.Machine, name string) {
 	if r.intN(3) > 0 {
 		return
 	}

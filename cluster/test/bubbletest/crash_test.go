@@ -23,21 +23,21 @@ func TestStopAwaitsArmedCrash(t *testing.T) {
 			machine, err := machines.Start(name)
 			kmstest.OK(t, err)
 
-			rough := NewRough(seed)
-			rough.nodeStarted(machines, machine, name)
+			crasher := NewRough(seed)
+			crasher.nodeStarted(machines, machine, name)
 			time.AfterFunc(crashPointTimeout/2, func() {
 				for _, op := range crashPoints {
 					machine.OnWrite(op)
 				}
 			})
-			rough.Stop()
+			crasher.Stop()
 			crashed := machine.Ended()
 
 			time.Sleep(time.Minute)
 			if !crashed && machine.Ended() {
 				t.Errorf("seed %d: the node crashed after Stop had returned", seed)
 			}
-			crashes += rough.Kills
+			crashes += crasher.Kills
 		})
 	}
 	if crashes == 0 {

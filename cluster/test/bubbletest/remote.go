@@ -15,9 +15,9 @@ import (
 	"github.com/meridian-kms/meridian/region/peer/trust"
 )
 
-// Guest simulates a remote machine that joins the cluster with one node per Region. Like a service
+// Remote simulates a remote machine that joins the cluster with one node per Region. Like a service
 // manager, it reruns `join` whenever a node exits.
-type Guest struct {
+type Remote struct {
 	Addr string
 
 	coordinator *Cluster
@@ -44,9 +44,9 @@ func (s *service) setNode(node string) {
 	s.node = node
 }
 
-// Guest starts a simulated remote machine at addr, which joins the cluster with the given token.
-func (c *Cluster) Guest(addr string, token trust.Token) *Guest {
-	g := &Guest{Addr: addr, coordinator: c, token: token, disk: nodetest.TempDir(c.t)}
+// StartRemote starts a simulated remote machine at addr, which joins the cluster with the given token.
+func (c *Cluster) StartRemote(addr string, token trust.Token) *Remote {
+	g := &Remote{Addr: addr, coordinator: c, token: token, disk: nodetest.TempDir(c.t)}
 	g.Wipe()
 	c.t.Cleanup(g.Off)
 	g.On()
@@ -54,7 +54,7 @@ func (c *Cluster) Guest(addr string, token trust.Token) *Guest {
 }
 
 // On powers the machine on. It does nothing if the machine is already running.
-func (g *Guest) On() {
+func (g *Remote) On() {
 	for _, s := range g.services {
 		if s.cancel != nil {
 			continue
@@ -65,7 +65,7 @@ func (g *Guest) On() {
 	}
 }
 
-func (g *Guest) serve(ctx context.Context, s *service) {
+func (g *Remote) serve(ctx context.Context, s *service) {
 	for ctx.Err() == nil {
 		host := g.coordinator.Machines.Net.HostAt(g.Addr)
 		req := membership.JoinRequest{Region: s.region, Host: g.Addr, Network: host}
@@ -90,7 +90,7 @@ func (g *Guest) serve(ctx context.Context, s *service) {
 }
 
 // Off cuts the machine's power, if it is on. All data written so far survives.
-func (g *Guest) Off() {
+func (g *Remote) Off() {
 	for _, s := range g.services {
 		s.mu.Lock()
 		name := s.node
@@ -109,7 +109,7 @@ func (g *Guest) Off() {
 }
 
 // Wipe erases the machine's disk. The machine must be powered off.
-func (g *Guest) Wipe() {
+func (g *Remote) Wipe() {
 	g.services = nil
 	for _, region := range g.coordinator.File.Names() {
 		dir := filepath.Join(g.disk, region)

@@ -4,7 +4,7 @@
 // A fake node has a real directory, real ports and an admin API, but stores no keys. The running
 // voter with the lowest number is the leader. Nodes are ready immediately, and a partitioned link
 // reports one key pending replication. Marker files in a node's directory inject failures: see
-// [Crash] and [Deaf]. Raft membership is kept in a file in the Region's directory.
+// [Crash] and [NeverReady]. Raft membership is kept in a file in the Region's directory.
 //
 // Call [Main] from TestMain, and reserve ports with [FreePort]. [Node] stops all its goroutines
 // before it returns.
@@ -37,10 +37,10 @@ import (
 )
 
 // Marker files in a fake node's directory. With Crash the node exits at startup with CrashCode;
-// with Deaf it never becomes ready.
+// with NeverReady it never becomes ready.
 const (
-	Crash = "crash"
-	Deaf  = "deaf"
+	Crash      = "crash"
+	NeverReady = "deaf"
 )
 
 // CrashCode is the exit code of a fake node whose directory contains the Crash file.
@@ -221,7 +221,7 @@ func (n *node) admin() http.Handler {
 
 func (n *node) ready() bool {
 	n.finishJoin()
-	return !n.hasMarker(Deaf) && n.isActiveMember()
+	return !n.hasMarker(NeverReady) && n.isActiveMember()
 }
 
 // status returns the node's status. The leader is the Region's first voter that responds.

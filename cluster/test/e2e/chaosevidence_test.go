@@ -76,9 +76,9 @@ func TestFailedChaosLeadsToItsEvidence(t *testing.T) {
 	if !bytes.Contains(dir.read(t, "run.jsonl.events"), []byte(key)) {
 		t.Errorf("the events lack key %s", key)
 	}
-	opening, _, _ := strings.Cut(html.UnescapeString(string(dir.read(t, "run.jsonl.html"))), "<h2>Violation")
+	intro, _, _ := strings.Cut(html.UnescapeString(string(dir.read(t, "run.jsonl.html"))), "<h2>Violation")
 	for _, want := range []string{rerun, "/run.jsonl.logs", "/run.jsonl.events"} {
-		if !strings.Contains(opening, want) {
+		if !strings.Contains(intro, want) {
 			t.Errorf("the report does not begin with %q", want)
 		}
 	}

@@ -248,19 +248,19 @@ func TestMountedNodeIsLeftAlone(t *testing.T) {
 	t.Cleanup(func() { ok(t, exec.Command("umount", "--lazy", dir).Run()) })
 	before := c.nodeOf(t, name)
 
-	const refusal = "is a mount point"
-	c.wantFailure(t, refusal, "replace", name, "--force")
-	c.wantFailure(t, refusal, "remove", name)
-	c.wantFailure(t, refusal, "remove", name, "--purge")
+	const rejection = "is a mount point"
+	c.wantFailure(t, rejection, "replace", name, "--force")
+	c.wantFailure(t, rejection, "remove", name)
+	c.wantFailure(t, rejection, "remove", name, "--purge")
 	if after := c.nodeOf(t, name); after.PID != before.PID {
 		t.Errorf("the node runs as process %d, want %d", after.PID, before.PID)
 	}
 
-	c.wantFailure(t, refusal, "down", "--purge")
+	c.wantFailure(t, rejection, "down", "--purge")
 	if n := process.CountAlive(layout.Dir(c.data)); n != 0 {
 		t.Errorf("%d processes run after a refused purge, want none, so that the disk can be unmounted", n)
 	}
-	c.wantFailure(t, refusal, "recover-region", east, "--accept-data-loss", "--force")
+	c.wantFailure(t, rejection, "recover-region", east, "--accept-data-loss", "--force")
 	c.do(t, "up", "--detach")
 	if after := c.nodeOf(t, name); after.ID != before.ID || !after.Ready {
 		t.Errorf("the node is now %+v, want it ready with the ID %s", after, before.ID)
@@ -289,7 +289,7 @@ func TestStopWithoutPermission(t *testing.T) {
 		defer func() { ok(t, c.purge()) }()
 		ok(t, exec.Command("chown", "-R", fmt.Sprint(nobody), home).Run())
 
-		wantRefusal := func(want string, args ...string) {
+		wantRejected := func(want string, args ...string) {
 			t.Helper()
 			cmd := exec.Command(binary, append(args, "--data", c.data)...)
 			cmd.Dir = home
@@ -300,9 +300,9 @@ func TestStopWithoutPermission(t *testing.T) {
 			}
 		}
 		dir := layout.Dir(c.data)
-		wantRefusal("no permission to stop the supervisor", "down")
+		wantRejected("no permission to stop the supervisor", "down")
 		if args[0] == "up" { // serve stops its nodes itself
-			wantRefusal("no permission to stop node", "kill", east)
+			wantRejected("no permission to stop node", "kill", east)
 		}
 		if n := process.CountAlive(dir); n != 3 {
 			t.Errorf("%d processes can still be found, want 3", n)
@@ -310,6 +310,6 @@ func TestStopWithoutPermission(t *testing.T) {
 
 		c.do(t, "down")
 		ok(t, os.Chmod(filepath.Join(c.data, east), 0))
-		wantRefusal("cannot tell whether node", "down")
+		wantRejected("cannot tell whether node", "down")
 	})
 }

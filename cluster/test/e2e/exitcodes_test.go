@@ -39,12 +39,12 @@ func TestExplainAndLossExitCodes(t *testing.T) {
 	m, err := client.Describe(key)
 	ok(t, err)
 	root := "arn:aws:iam::" + *m.AWSAccountId + ":root"
-	ask := func(more ...string) []string {
+	query := func(more ...string) []string {
 		return append([]string{"explain", "--region", east, "--principal", root, "--action", "kms:Encrypt", "--key", key}, more...)
 	}
 
 	var before adminapi.ExplainResponse
-	parse(t, c.do(t, ask("-o", "json")...), &before)
+	parse(t, c.do(t, query("-o", "json")...), &before)
 	if !before.Allowed {
 		t.Errorf("the default policy denies the request, want it allowed: %+v", before)
 	}
@@ -66,7 +66,7 @@ func TestExplainAndLossExitCodes(t *testing.T) {
 		{"Sid":"NoEncrypt","Effect":"Deny","Principal":"*","Action":"kms:Encrypt","Resource":"*","Condition":{"StringNotEquals":{"kms:EncryptionContext:app":"x"}}}]}`
 	_, err = client.PutKeyPolicy(t.Context(), &kms.PutKeyPolicyInput{KeyId: &key, Policy: &policy})
 	ok(t, err)
-	after, err := c.run(ask()...)
+	after, err := c.run(query()...)
 	if code := exitCode(t, err); code != 1 {
 		t.Errorf("exit code %d of a denial: %v", code, err)
 	}
@@ -75,10 +75,10 @@ func TestExplainAndLossExitCodes(t *testing.T) {
 			t.Errorf("%q lacks %q", after, words)
 		}
 	}
-	if out, err := c.run(ask("--context", "app=x")...); err != nil || !strings.HasPrefix(out, "allowed (") || !strings.Contains(out, "near: ") {
+	if out, err := c.run(query("--context", "app=x")...); err != nil || !strings.HasPrefix(out, "allowed (") || !strings.Contains(out, "near: ") {
 		t.Errorf("with the context that the statement wants: %q, %v", out, err)
 	}
-	if out, err := c.run(ask("--as-of", strconv.FormatUint(before.Seq, 10))...); err != nil || !strings.HasPrefix(out, "allowed (") {
+	if out, err := c.run(query("--as-of", strconv.FormatUint(before.Seq, 10))...); err != nil || !strings.HasPrefix(out, "allowed (") {
 		t.Errorf("as it was before: %q, %v", out, err)
 	}
 
@@ -91,10 +91,10 @@ func TestExplainAndLossExitCodes(t *testing.T) {
 		{"explain", "--principal", root},
 		{"explain", "--principal", root, "--action", "kms:Fly", "--key", key},
 		{"explain", "--principal", "nobody", "--action", "kms:Encrypt", "--key", key},
-		ask("--as-of", "yesterday"),
-		ask("--context", "app"),
-		ask("--grant-token", "none"),
-		ask("--region", "mars-1"),
+		query("--as-of", "yesterday"),
+		query("--context", "app"),
+		query("--grant-token", "none"),
+		query("--region", "mars-1"),
 	} {
 		if out, err := c.run(wrong...); exitCode(t, err) != 2 || out != "" {
 			t.Errorf("%q printed %q and ended with %v, want no output and exit code 2", wrong, out, err)

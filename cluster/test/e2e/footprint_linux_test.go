@@ -362,10 +362,10 @@ func (f *footprint) measureWrites(t *testing.T) {
 			ok(t, err)
 			first := result.Scores[0]
 			for _, score := range result.Scores {
-				for round, turn := range score.Turns {
-					f.add("`serve`: "+kind.Name+" per second", score.Server, turn.PerSecond)
+				for round, result := range score.Turns {
+					f.add("`serve`: "+kind.Name+" per second", score.Server, result.PerSecond)
 					if first.Server == localKMS {
-						f.add("`serve`: "+kind.Name+" per second, as a share of local-kms's", score.Server, turn.PerSecond/first.Turns[round].PerSecond)
+						f.add("`serve`: "+kind.Name+" per second, as a share of local-kms's", score.Server, result.PerSecond/first.Turns[round].PerSecond)
 					}
 				}
 			}

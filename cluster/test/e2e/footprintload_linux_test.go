@@ -161,15 +161,15 @@ func (f *footprint) measureCrowdAtUp(t *testing.T, s subject) {
 // measureCrowd compares the successful ReplicateKey calls per CPU-second of 30 and of 300 clients. The CPU time
 // includes the replication. The order of the turns cancels out the growth of the Regions.
 func (f *footprint) measureCrowd(label string, s subject, l *loadTarget) {
-	const keysPerTurn = 600
+	const keysPerRound = 600
 	succeeded, cpu := map[int]float64{}, map[int]float64{}
 	for _, clients := range []int{30, 300, 300, 30} {
-		keys := l.createKeys(keysPerTurn)
+		keys := l.createKeys(keysPerRound)
 		cpu[clients] += l.cpuUntilConverged(func() { succeeded[clients] += float64(l.replicate(keys, clients)) })
 	}
 	rate := func(clients int) float64 { return succeeded[clients] / cpu[clients] }
 	f.add(label+": ReplicateKey per CPU-second, 30 clients", s.name, rate(30))
 	f.add(label+": ReplicateKey per CPU-second, 300 clients", s.name, rate(300))
 	f.add(label+": ReplicateKey per CPU-second, 300 clients / 30 clients", s.name, rate(300)/rate(30))
-	f.add(label+": failed ReplicateKey calls of 300 clients", s.name, 2*keysPerTurn-succeeded[300])
+	f.add(label+": failed ReplicateKey calls of 300 clients", s.name, 2*keysPerRound-succeeded[300])
 }

@@ -345,13 +345,13 @@ func forwardPort(t *testing.T, network, to string) string {
 			}
 			go func() {
 				defer near.Close()
-				far, err := dialIn(network, to)
+				upstream, err := dialIn(network, to)
 				if err != nil {
 					return
 				}
-				defer far.Close()
-				go func() { _, _ = io.Copy(far, near); far.(*net.TCPConn).CloseWrite() }()
-				_, _ = io.Copy(near, far)
+				defer upstream.Close()
+				go func() { _, _ = io.Copy(upstream, near); upstream.(*net.TCPConn).CloseWrite() }()
+				_, _ = io.Copy(near, upstream)
 			}()
 		}
 	}()

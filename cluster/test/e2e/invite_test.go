@@ -227,15 +227,15 @@ func TestRemoteNodeDoesNotRestartSealed(t *testing.T) {
 	coordinator.env = passphrase
 	coordinator.up([]string{east}, 1, "--root-key", "passphrase")
 	name := layout.NodeName(east, 2)
-	there := &cluster{data: filepath.Join(t.TempDir(), "there"), env: passphrase}
-	coordinator.invite(t, there, name).stop(t)
+	joiner := &cluster{data: filepath.Join(t.TempDir(), "there"), env: passphrase}
+	coordinator.invite(t, joiner, name).stop(t)
 
-	remote := coordinator.startRemote(t, &cluster{data: there.data}, "node", "--name", name)
+	remote := coordinator.startRemote(t, &cluster{data: joiner.data}, "node", "--name", name)
 	kmstest.Eventually(t, "the remote node is sealed", func() error {
-		_, err := os.Stat(layout.Dir(there.data).Node(name).Sealed())
+		_, err := os.Stat(layout.Dir(joiner.data).Node(name).Sealed())
 		return err
 	})
-	there.do(t, "unseal", name)
+	joiner.do(t, "unseal", name)
 	coordinator.awaitReady(t, name)
 
 	coordinator.do(t, "down")

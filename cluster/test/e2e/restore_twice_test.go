@@ -43,7 +43,7 @@ func TestRestoreTwice(t *testing.T) {
 		}
 		return files
 	}
-	refusals := 0
+	rejections := 0
 	destroyAndRestore := func(from ...string) {
 		t.Helper()
 		ok(t, c.purge())
@@ -53,7 +53,7 @@ func TestRestoreTwice(t *testing.T) {
 			if len(commands) != 2 {
 				t.Fatal(err)
 			}
-			refusals++
+			rejections++
 			c.do(t, strings.Fields(commands[0][1])...)
 		}
 		c.do(t, "up", "--detach") // no flags needed: the backup restores the ports and the backup schedule
@@ -76,8 +76,8 @@ func TestRestoreTwice(t *testing.T) {
 			c.retryingClient(east).Opens(ciphertext, plaintext)
 		}
 	}
-	if refusals != 1 {
-		t.Errorf("%d restores asked for file names, want only the second", refusals)
+	if rejections != 1 {
+		t.Errorf("%d restores asked for file names, want only the second", rejections)
 	}
 	backUp()
 

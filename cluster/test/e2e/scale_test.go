@@ -20,7 +20,7 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster/internal/process"
 	"github.com/meridian-kms/meridian/cluster/kmstest"
-	folders "github.com/meridian-kms/meridian/cluster/operate"
+	"github.com/meridian-kms/meridian/cluster/operate"
 	"github.com/meridian-kms/meridian/cluster/test/clustertest"
 	"github.com/meridian-kms/meridian/eventlog/raftlog"
 	"github.com/meridian-kms/meridian/internal/sizetest"
@@ -56,7 +56,7 @@ func largeCluster(t *testing.T, data string, keys int) *cluster {
 		return &cluster{t: t, data: data, port: f.Port, slow: true}
 	}
 	port := clustertest.FreePort(t, 2, nodes)
-	created, err := folders.Prepare(data, folders.Options{Regions: []string{east, west}, Nodes: nodes, Port: port}, process.Program{}, t.Logf)
+	created, err := operate.Prepare(data, operate.Options{Regions: []string{east, west}, Nodes: nodes, Port: port}, process.Program{}, t.Logf)
 	ok(t, err)
 	began := time.Now()
 	region := &created.File.Regions[0]

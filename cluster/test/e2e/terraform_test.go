@@ -138,7 +138,7 @@ func TestTerraformKeepsRemoteState(t *testing.T) {
 	tf := newTerraformModule(t, c, plugins, []byte(module))
 	tf.do(t, "init")
 	ok(t, os.WriteFile(filepath.Join(tf.dir, "Makefile"), []byte("apply:\n\tterraform apply -auto-approve\n"), 0o600))
-	wantRefusal := func(code int, cause string, args ...string) {
+	wantRejected := func(code int, cause string, args ...string) {
 		cmd := exec.CommandContext(t.Context(), program, args...)
 		cmd.Dir, cmd.Env = tf.dir, tf.env
 		out, err := cmd.CombinedOutput()
@@ -147,9 +147,9 @@ func TestTerraformKeepsRemoteState(t *testing.T) {
 		}
 	}
 
-	wantRefusal(3, "workspaces not supported", "explore", "--", "make", "apply")
-	wantRefusal(2, foreignKeyID, "explore", "--only", "short-page", "--", "make", "apply", "TF_WORKSPACE=default")
-	wantRefusal(2, foreignKeyID, "chaos", "--for", "5s", "--running", "--data", c.data, "--", "make", "apply")
+	wantRejected(3, "workspaces not supported", "explore", "--", "make", "apply")
+	wantRejected(2, foreignKeyID, "explore", "--only", "short-page", "--", "make", "apply", "TF_WORKSPACE=default")
+	wantRejected(2, foreignKeyID, "chaos", "--for", "5s", "--running", "--data", c.data, "--", "make", "apply")
 }
 
 // TestTerraformWorkspaces runs whole searches beside the user's states. The module needs no provider, whose start

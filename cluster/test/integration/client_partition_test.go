@@ -47,18 +47,18 @@ func TestKeyHistoryAcrossPartition(t *testing.T) {
 		kmstest.OK(t, c.AddFaults(ctx, fault.Rule{Kind: fault.Partition, A: east, B: west}))
 		_, err := us.RotateKeyOnDemand(ctx, &kms.RotateKeyOnDemandInput{KeyId: &name.ID})
 		kmstest.OK(t, err)
-		cut := states(adminapi.Point{}, east, west)
-		if len(cut.Behind) != 1 {
-			t.Fatalf("Regions behind during the partition = %+v, want exactly 1", cut.Behind)
+		partitioned := states(adminapi.Point{}, east, west)
+		if len(partitioned.Behind) != 1 {
+			t.Fatalf("Regions behind during the partition = %+v, want exactly 1", partitioned.Behind)
 		}
-		if want := west + " is behind " + east; !strings.HasPrefix(cut.Behind[0], want) {
-			t.Errorf("comparison = %q, want the prefix %q", cut.Behind[0], want)
+		if want := west + " is behind " + east; !strings.HasPrefix(partitioned.Behind[0], want) {
+			t.Errorf("comparison = %q, want the prefix %q", partitioned.Behind[0], want)
 		}
-		if len(cut.Violations) != 0 {
-			t.Errorf("violations during the partition = %+v, want none", cut.Violations)
+		if len(partitioned.Violations) != 0 {
+			t.Errorf("violations during the partition = %+v, want none", partitioned.Violations)
 		}
-		if cut.States[0].Own.Owes[0].To != west {
-			t.Errorf("target of the pending replication = %q, want %q", cut.States[0].Own.Owes[0].To, west)
+		if partitioned.States[0].Own.Owes[0].To != west {
+			t.Errorf("target of the pending replication = %q, want %q", partitioned.States[0].Own.Owes[0].To, west)
 		}
 		lags, _, err := c.Client().KeyLags(ctx, &name)
 		kmstest.OK(t, err)
@@ -89,7 +89,7 @@ func TestKeyHistoryAcrossPartition(t *testing.T) {
 		us.Promote(name.ID, c.KMS(west))
 		c.Verify()
 
-		for _, then := range cut.States { // point-in-time queries return the states seen during the partition
+		for _, then := range partitioned.States { // point-in-time queries return the states seen during the partition
 			if now := states(adminapi.Point{Seq: then.Seq}, then.Region).States[0]; now.Shared.Version != then.Shared.Version || now.Own.State != then.Own.State {
 				t.Errorf("%s at record %d: got %+v, want %+v", then.Region, then.Seq, now.Shared, then.Shared)
 			}

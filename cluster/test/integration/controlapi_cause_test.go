@@ -78,7 +78,7 @@ func TestExplainMissingKeys(t *testing.T) {
 			x.t.Helper()
 			x.fails(kmsapi.NotFoundException, as, region, "DescribeKey", object{"KeyId": name}, want)
 		}
-		id, stranger := path.Base(x.key), endpoint.DevelopmentKey("444455556666")
+		id, otherAccount := path.Base(x.key), endpoint.DevelopmentKey("444455556666")
 		single := x.kms("", root, east, "CreateKey", object{})("KeyMetadata.KeyId")
 		x.kms("", root, east, "CreateAlias", object{"AliasName": "alias/orders", "TargetKeyId": x.key})
 
@@ -86,8 +86,8 @@ func TestExplainMissingKeys(t *testing.T) {
 		missing(root, west, "alias/none", `has no alias/none in any Region\.`)
 		missing(root, east, "orders", "Write alias/orders")
 		missing(root, east, id+" ", "is not a key ID")
-		missing(stranger, east, "alias/orders", "is in account 111122223333")
-		missing(stranger, east, id, "is in account 111122223333.*pass "+x.key)
+		missing(otherAccount, east, "alias/orders", "is in account 111122223333")
+		missing(otherAccount, east, id, "is in account 111122223333.*pass "+x.key)
 		missing(root, east, "mrk-"+strings.Repeat("0", 32), `had no key mrk-0+ in any Region\.`)
 		missing(root, west, single, "single-Region key")
 		missing(root, west, id, "Call ReplicateKey in us-east-1 with the ReplicaRegion eu-west-1")

@@ -142,9 +142,9 @@ func TestRoleWaitsForElection(t *testing.T) {
 func TestShutdownEndsWaitForNode(t *testing.T) {
 	withVirtualNodes(t, 1, []string{east}, func(x explainer) {
 		kmstest.OK(x.t, x.c.Kill(x.t.Context(), east+"/1"))
-		answered := make(chan struct{})
+		responded := make(chan struct{})
 		go func() {
-			defer close(answered)
+			defer close(responded)
 			_, _ = x.c.KMS(east).ListKeys(context.WithoutCancel(x.t.Context()), nil) // fails
 		}()
 		time.Sleep(100 * time.Millisecond)
@@ -154,6 +154,6 @@ func TestShutdownEndsWaitForNode(t *testing.T) {
 		if took := time.Since(began); took >= time.Second {
 			x.t.Errorf("the shutdown took %v of virtual time", took)
 		}
-		<-answered
+		<-responded
 	})
 }

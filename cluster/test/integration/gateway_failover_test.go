@@ -265,7 +265,7 @@ func TestOnlyIdempotentRequestsAreRetried(t *testing.T) {
 			withFailover(t, 2, []string{firstRegion}, func(t *testing.T, f *failover) {
 				const broken, other = firstRegion + "/1", firstRegion + "/2"
 				f.loseResponsesOf(broken)
-				answered, failed := 0, 0
+				responded, failed := 0, 0
 				for range requests { // at least half of them reach the broken node first
 					r := f.request(tc.operation)
 					if tc.invocation {
@@ -273,7 +273,7 @@ func TestOnlyIdempotentRequestsAreRetried(t *testing.T) {
 					}
 					got := f.send(r)
 					if got.status < 500 {
-						answered++
+						responded++
 						continue
 					}
 					failed++
@@ -284,10 +284,10 @@ func TestOnlyIdempotentRequestsAreRetried(t *testing.T) {
 					wantFailed = 0
 				}
 				if failed != wantFailed || f.served(broken) < requests/2 {
-					t.Errorf("%d answered, %d failed, %d responses were lost", answered, failed, f.served(broken))
+					t.Errorf("%d answered, %d failed, %d responses were lost", responded, failed, f.served(broken))
 				}
-				if f.served(other) != answered {
-					t.Errorf("the other node got %d requests, %d were answered", f.served(other), answered)
+				if f.served(other) != responded {
+					t.Errorf("the other node got %d requests, %d were answered", f.served(other), responded)
 				}
 				keys, err := f.Client(other).ListKeys(t.Context(), nil)
 				kmstest.OK(t, err)

@@ -110,8 +110,8 @@ func (f *lateWrites) createKey() *string {
 	return created.KeyMetadata.KeyId
 }
 
-// impatient returns the context of a client that gives up after 300 ms.
-func (f *lateWrites) impatient() context.Context {
+// shortTimeout returns the context of a client that gives up after 300 ms.
+func (f *lateWrites) shortTimeout() context.Context {
 	ctx, cancel := context.WithTimeout(f.t.Context(), 300*time.Millisecond)
 	f.t.Cleanup(cancel)
 	return ctx
@@ -124,7 +124,7 @@ func (f *lateWrites) giveUpWrite() {
 	f.unsent = nil
 	f.mu.Unlock()
 	in := &kms.UpdateKeyDescriptionInput{KeyId: f.key, Description: new(strings.Repeat("x", 8192))}
-	if _, err := f.kms.UpdateKeyDescription(f.impatient(), in); !errors.Is(err, context.DeadlineExceeded) {
+	if _, err := f.kms.UpdateKeyDescription(f.shortTimeout(), in); !errors.Is(err, context.DeadlineExceeded) {
 		f.t.Fatalf("the held write returned %v, want a timeout", err)
 	}
 	synctest.Wait()
@@ -207,7 +207,7 @@ func TestRejectionWaitsForAbandonedWrite(t *testing.T) {
 		defer f.Faults()
 
 		client := f.Client(leader)
-		if _, err := client.EnableKey(f.impatient(), &kms.EnableKeyInput{KeyId: f.key}); err == nil {
+		if _, err := client.EnableKey(f.shortTimeout(), &kms.EnableKeyInput{KeyId: f.key}); err == nil {
 			t.Fatal("EnableKey did not wait for the lease")
 		}
 		_, err = client.ReplicateKey(t.Context(), &kms.ReplicateKeyInput{KeyId: f.key, ReplicaRegion: new("eu-west-1")})
@@ -236,7 +236,7 @@ func TestTimeoutsCostOtherClientsNothing(t *testing.T) {
 		defer other.Wait()
 		other.Go(func() {
 			for range 10 {
-				if err := replicate(f.impatient(), f.key); err == nil {
+				if err := replicate(f.shortTimeout(), f.key); err == nil {
 					t.Error("the impatient client's write did not time out")
 				}
 			}

@@ -102,8 +102,8 @@ func (f *restartFixture) wantViolation(want bool) {
 	}
 }
 
-// wantJudged checks how many writes were compared with the event log.
-func (f *restartFixture) wantJudged(want int) {
+// wantChecked checks how many writes were compared with the event log.
+func (f *restartFixture) wantChecked(want int) {
 	f.t.Helper()
 	h, err := recording.Load(f.path)
 	kmstest.OK(f.t, err)
@@ -159,7 +159,7 @@ func TestRestartAfterTornPart(t *testing.T) {
 		f.stop()
 
 		f.wantViolation(false)
-		f.wantJudged(1) // the CreateKey of the torn part
+		f.wantChecked(1) // the CreateKey of the torn part
 		f.falsify(".2", `"Disabled"`, `"Enabled"`)
 		f.wantViolation(true)
 	})
@@ -178,7 +178,7 @@ func TestRestartAllowsForDeduplicatedRetry(t *testing.T) {
 		}
 		f.stop()
 		f.wantViolation(false)
-		f.wantJudged(3)
+		f.wantChecked(3)
 	})
 }
 

@@ -150,8 +150,8 @@ func TestForwardedRequestsGoToTheCallersAccount(t *testing.T) {
 				t.Errorf("%.30q: got %s, want %s", credentials, got, want)
 			}
 		}
-		for _, madeUp := range []string{"", "test", "foo", "testing", "testing testing", "AKIAIOSFODNN7EXAMPLE"} {
-			expect(madeUp, "200 000000000000")
+		for _, unknownKey := range []string{"", "test", "foo", "testing", "testing testing", "AKIAIOSFODNN7EXAMPLE"} {
+			expect(unknownKey, "200 000000000000")
 		}
 		expect("444455556666", "200 444455556666")
 		expect("444455556666 testing", "200 444455556666")

@@ -127,9 +127,9 @@ func oneOf[T any](r *rand.Rand, choices ...T) T { return choices[r.IntN(len(choi
 
 // A change is an acknowledged write that must reach another Region.
 type change struct {
-	what    string
-	madeAt  time.Time
-	arrived func() error // reads that Region
+	what      string
+	writtenAt time.Time
+	arrived   func() error // reads that Region
 }
 
 // checkArrivals runs from the end of the faults. It reads each change at its deadline.
@@ -141,9 +141,9 @@ func (r *lastingRun) checkArrivals() {
 	stopWaiting := keepRunning(r.t.Context(), r.checkWait)
 	defer stopWaiting()
 
-	for i := 0; i < len(r.madeSoFar()); i++ {
-		c := r.madeSoFar()[i]
-		start := c.madeAt
+	for i := 0; i < len(r.changesSoFar()); i++ {
+		c := r.changesSoFar()[i]
+		start := c.writtenAt
 		if start.Before(faultsEnded) {
 			start = faultsEnded
 		}
@@ -172,7 +172,7 @@ func (r *lastingRun) checkWait(ctx context.Context) {
 	if r.backlog > 100 {
 		timeout = time.Second
 	}
-	earlier := r.madeSoFar()
+	earlier := r.changesSoFar()
 	wait, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	if _, err := r.Client().AwaitConverged(wait); err == nil {

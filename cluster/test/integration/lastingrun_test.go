@@ -139,7 +139,7 @@ func (r *lastingRun) startRestored() {
 	r.addReplica(east, r.restoredKey, west)
 	r.addReplica(east, r.restoredKey, south)
 	time.Sleep(20 * time.Second)
-	for _, c := range r.madeSoFar() {
+	for _, c := range r.changesSoFar() {
 		if err := c.arrived(); err != nil {
 			r.t.Fatalf("after a restore, %s has not arrived: %v", c.what, err)
 		}
@@ -159,7 +159,7 @@ func (r *lastingRun) injectFaults() {
 	if r.partition > 0 {
 		kmstest.OK(r.t, r.AddFaults(ctx, fault.Rule{Kind: fault.Partition, A: east, B: west}))
 	}
-	r.strike()
+	r.causeDisaster()
 	r.buildBacklog()
 	if r.steadyWriter {
 		r.addReplica(r.primary, r.recordKey, south)
@@ -184,8 +184,8 @@ func (r *lastingRun) setLag() {
 	kmstest.OK(r.t, r.UpdateReplicationSettings(r.t.Context(), func(s *replication.Settings) { s.Lag = profile }))
 }
 
-// strike causes the case's disaster, and brings the Region back.
-func (r *lastingRun) strike() {
+// causeDisaster also brings the Region back.
+func (r *lastingRun) causeDisaster() {
 	ctx := r.t.Context()
 	nodesOf := func(region string) []string {
 		names, err := r.Client().Resolve(ctx, region)
@@ -351,7 +351,7 @@ func (r *lastingRun) expect(what string, arrived func() error) {
 	r.changes = append(r.changes, change{what, time.Now(), arrived})
 }
 
-func (r *lastingRun) madeSoFar() []change {
+func (r *lastingRun) changesSoFar() []change {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.changes

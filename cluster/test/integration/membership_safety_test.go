@@ -60,7 +60,7 @@ func TestReplacementDoesNotVoteForPredecessor(t *testing.T) {
 func TestUncommittedRemovalKeepsNode(t *testing.T) {
 	withNodes(t, 3, func(t *testing.T, c *realCluster) {
 		time.Sleep(5 * time.Second)
-		leaving, slow := c.node(c.followers()[0]), c.followers()[1]
+		removed, slow := c.node(c.followers()[0]), c.followers()[1]
 		time.AfterFunc(100*time.Millisecond, func() { // while the leader waits for the node's read lease to end
 			c.Machines.SetDisk(slow, func(op string) time.Duration {
 				if op == "write entries" {
@@ -72,9 +72,9 @@ func TestUncommittedRemovalKeepsNode(t *testing.T) {
 		defer c.Machines.SetDisk(slow, nil)
 		ctx, cancel := context.WithTimeout(t.Context(), 15*time.Second)
 		defer cancel()
-		_, err := c.Remove(ctx, leaving.Name, true)
+		_, err := c.Remove(ctx, removed.Name, true)
 		c.wantError(err, true, "may still be a member")
-		c.wantKept(leaving)
+		c.wantKept(removed)
 	})
 }
 

@@ -141,7 +141,7 @@ func TestUpgradeWarning(t *testing.T) {
 		warning := ""
 		for _, f := range operate.Diagnose(t.Context(), dir, os.Getenv) {
 			if f.About == "upgrade" {
-				warning = f.Says
+				warning = f.Text
 			}
 		}
 		levels := map[string]uint32{

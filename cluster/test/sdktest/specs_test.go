@@ -229,11 +229,11 @@ func agrees(t *testing.T, client *kms.Client, m *types.KeyMetadata, spec string)
 	equal(t, "DeriveSharedSecret's KeyId", *local.KeyId, *m.Arn)
 	equal(t, "DeriveSharedSecret's KeyOrigin", local.KeyOrigin, types.OriginTypeAwsKms)
 	equal(t, "DeriveSharedSecret's algorithm", local.KeyAgreementAlgorithm, ecdh)
-	strange := "ECC_NIST_P256"
-	if spec == strange {
-		strange = "ECC_NIST_P384"
+	otherSpec := "ECC_NIST_P256"
+	if spec == otherSpec {
+		otherSpec = "ECC_NIST_P384"
 	}
-	fails(t, client, "DeriveSharedSecret", "Validation", &kms.DeriveSharedSecretInput{KeyId: m.KeyId, KeyAgreementAlgorithm: ecdh, PublicKey: peerPublicKey(strange)})
+	fails(t, client, "DeriveSharedSecret", "Validation", &kms.DeriveSharedSecretInput{KeyId: m.KeyId, KeyAgreementAlgorithm: ecdh, PublicKey: peerPublicKey(otherSpec)})
 }
 
 // encapsulates checks a KEM round trip, and that a modified ciphertext yields a different secret

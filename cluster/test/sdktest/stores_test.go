@@ -208,13 +208,13 @@ func (k *storeTester) external(t *testing.T, credential *types.XksProxyAuthentic
 	k.wantError("XksProxyVpcEndpointServiceInUse", toVPC("unknown.example.com", vpcHere))
 	k.wantError("XksProxyVpcEndpointServiceNotFound", toVPC("unknown.example.com", "com.amazonaws.vpce.us-east-1.vpce-svc-2"))
 	k.wantError("XksProxyVpcEndpointServiceInvalidConfiguration", toVPC("silent.example.com", vpcElsewhere))
-	away := toVPC("silent.example.com", "com.amazonaws.vpce.us-east-1.vpce-svc-2")
-	away.NewCustomKeyStoreName, away.XksProxyUriPath, away.XksProxyAuthenticationCredential = new("moved"), new("/moved/kms/xks/v1"), wrong
+	unreachable := toVPC("silent.example.com", "com.amazonaws.vpce.us-east-1.vpce-svc-2")
+	unreachable.NewCustomKeyStoreName, unreachable.XksProxyUriPath, unreachable.XksProxyAuthenticationCredential = new("moved"), new("/moved/kms/xks/v1"), wrong
 	back := update(func(in *kms.UpdateCustomKeyStoreInput) {
 		in.XksProxyConnectivity, in.XksProxyUriEndpoint, in.XksProxyUriPath = types.XksProxyConnectivityTypePublicEndpoint, new("https://xks.example.com"), new("/kms/xks/v1")
 		in.XksProxyAuthenticationCredential = credential
 	})
-	for _, in := range []*kms.UpdateCustomKeyStoreInput{away, back} {
+	for _, in := range []*kms.UpdateCustomKeyStoreInput{unreachable, back} {
 		must[kms.UpdateCustomKeyStoreOutput](t)(k.client.UpdateCustomKeyStore(t.Context(), in))
 	}
 	moved := must[kms.DescribeCustomKeyStoresOutput](t)(k.client.DescribeCustomKeyStores(t.Context(), &kms.DescribeCustomKeyStoresInput{CustomKeyStoreName: new("moved")})).CustomKeyStores[0]

@@ -31,7 +31,7 @@ type Verdict struct {
 	// Raft log. Position is where it would continue, except that Seq can be too low.
 	Survives bool
 	Position statedb.Meta
-	// IgnoredLife is the life of a state that the recovery ignores, or 0. Other Regions may have seen that life.
+	// IgnoredLife is the life (recovery epoch) of a state that the recovery ignores, or 0. Peers may have seen it.
 	IgnoredLife uint64
 	// NeedsRing means that the node would survive with a copy of its key ring, but none was found.
 	NeedsRing bool

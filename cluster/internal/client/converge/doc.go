@@ -19,7 +19,7 @@
 // By (2), every update that a Region had to send before its report in round n was applied before
 // round n ended. By (4), the receiver applied it before its own report in round n, which showed that
 // no work came of it. By (3), any further work stems from a write or a deadline after the wait
-// began. The key is then settled, and stays so whatever happens to it later. This is the double
+// began. The key has then converged, and stays so whatever happens to it later. This is the double
 // collect of termination detection, applied to each key.
 //
 // The first two successive rounds that count settle all keys but a finite set, which can only shrink.
@@ -31,7 +31,7 @@
 // therefore also counts waves. A wave notes the work that the Regions have for the key in one round,
 // and ends when all of it is acknowledged, whatever has been added since. The next wave starts with
 // the next round. Each wave thus takes the effects of the earlier writes at least one step further,
-// and the key is settled after maxSteps waves.
+// and the key has converged after maxSteps waves.
 //
 // # Limits
 //

@@ -17,17 +17,17 @@ const maxSteps = 12
 // Round holds one report per Region. A Region that has not reported is present, with a nil report.
 type Round map[string]*relay.Backlog
 
-// tracker decides from successive rounds which keys are settled. The zero value is ready to use.
+// tracker decides from successive rounds which keys have converged. The zero value is ready to use.
 type tracker struct {
 	previous Round // nil unless the previous round counted
-	// unsettled is nil until two successive rounds have counted. Until then it stands for all keys.
-	unsettled map[keyengine.Ref]*waves
+	// unconverged is nil until two successive rounds have counted. Until then it stands for all keys.
+	unconverged map[keyengine.Ref]*waves
 }
 
 // task is one Region's work for a key: an update for a peer, or local work if to is empty.
 type task struct{ from, to string }
 
-// waves is the progress of one unsettled key.
+// waves is the progress of one unconverged key.
 type waves struct {
 	done int
 	open map[task]uint64 // the rest of the current wave, with the marks of the reports that began it
@@ -91,13 +91,13 @@ func (t *tracker) showsUpdates(round, previous Round, ready bool) bool {
 	if blocked { // no update that other Regions exchange can end the wait
 		return false
 	}
-	isUnsettled := func(ref keyengine.Ref) bool { return t.unsettled == nil || t.unsettled[ref] != nil }
+	isUnconverged := func(ref keyengine.Ref) bool { return t.unconverged == nil || t.unconverged[ref] != nil }
 	for region, report := range round {
 		if report.AwaitingLog { // a leader that cannot write lists the same updates in every round
 			continue
 		}
 		tooManyToList := previous[region] != nil && !report.ReceivedAll
-		if tooManyToList || slices.ContainsFunc(report.Received, isUnsettled) {
+		if tooManyToList || slices.ContainsFunc(report.Received, isUnconverged) {
 			return true
 		}
 	}
@@ -108,7 +108,7 @@ func (t *tracker) showsUpdates(round, previous Round, ready bool) bool {
 func (t *tracker) skip() { t.previous = nil }
 
 // observe processes a round in which every Region reported its replication backlog, and removes the keys
-// that have converged from t.unsettled.
+// that have converged from t.unconverged.
 //
 // A key has converged if no Region had work for it in the previous round and none has received an update
 // to it since. A key that clients keep writing may never be that quiet, so observe also counts waves: a
@@ -120,23 +120,23 @@ func (t *tracker) observe(round Round) {
 	if !followsWithoutGap(round, previous) {
 		// The round may omit updates that arrived since the previous one, and a leader may have changed.
 		// Different leaders' progress counters are not comparable, so restart the current waves.
-		for _, w := range t.unsettled {
+		for _, w := range t.unconverged {
 			w.open = nil // the work that the current wave waits for
 		}
 		return
 	}
 	active := activeKeys(previous, round)
-	if t.unsettled == nil { // the first two successive rounds determine the keys to wait for
-		t.unsettled = map[keyengine.Ref]*waves{}
+	if t.unconverged == nil { // the first two successive rounds determine the keys to wait for
+		t.unconverged = map[keyengine.Ref]*waves{}
 		for ref := range active {
-			t.unsettled[ref] = new(waves)
+			t.unconverged[ref] = new(waves)
 		}
 	}
 	pending := round.tasks()
-	for ref, w := range t.unsettled {
+	for ref, w := range t.unconverged {
 		w.advance(round, pending[ref]) // increments w.done if the key's current wave has ended
 		if !active[ref] || w.done == maxSteps {
-			delete(t.unsettled, ref)
+			delete(t.unconverged, ref)
 		}
 	}
 }
@@ -182,13 +182,12 @@ func (w *waves) advance(round Round, pending map[task]uint64) {
 	}
 }
 
-// settled reports whether all keys are settled.
-func (t *tracker) settled() bool { return t.unsettled != nil && len(t.unsettled) == 0 }
+func (t *tracker) converged() bool { return t.unconverged != nil && len(t.unconverged) == 0 }
 
 // waitsForRegions reports whether the Regions have work to do before more keys can settle. If not,
 // the next round can follow at once.
 func (t *tracker) waitsForRegions() bool {
-	for _, w := range t.unsettled {
+	for _, w := range t.unconverged {
 		if len(w.open) > 0 {
 			return true
 		}

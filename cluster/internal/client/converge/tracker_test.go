@@ -171,7 +171,7 @@ func TestWaveRestartsAfterGap(t *testing.T) {
 	tr.skip()
 	tr.observe(round(100, 50))
 	tr.observe(round(100, 50))
-	if done := tr.unsettled[ref].done; done != 0 {
+	if done := tr.unconverged[ref].done; done != 0 {
 		t.Errorf("%d waves ended without a delivery", done)
 	}
 }

@@ -55,7 +55,7 @@ func Wait(ctx context.Context, stallTimeout time.Duration, poll Poll) error {
 		} else {
 			t.skip()
 		}
-		if t.settled() {
+		if t.converged() {
 			return nil
 		}
 		// The tracker learns from the first round, and from any that lists all updates since the previous one.

@@ -24,12 +24,12 @@ func Unreadable(err error) bool {
 	if !ok {
 		return false
 	}
-	switch e.Answer.Code {
+	switch e.Response.Code {
 	case kmsapi.AccessDeniedException, kmsapi.NotFoundException,
 		kmsapi.KMSInvalidStateException, kmsapi.UnsupportedOperationException:
 		return true
 	}
-	return e.Answer.Missing()
+	return e.Response.Missing()
 }
 
 // untilFound repeats read for 7 seconds while it returns NotFoundException: AWS KMS is eventually
@@ -38,7 +38,7 @@ func untilFound(ctx context.Context, read func() error) error {
 	for delay := time.Second; ; delay *= 2 {
 		err := read()
 		e, ok := errors.AsType[*endpoint.APIError](err)
-		notFound := ok && e.Answer.Code == kmsapi.NotFoundException
+		notFound := ok && e.Response.Code == kmsapi.NotFoundException
 		if !notFound || delay > 4*time.Second {
 			return err
 		}
@@ -60,7 +60,7 @@ func Get(ctx context.Context, e endpoint.Endpoint, region, id, operation string,
 			return fmt.Errorf("%s: %w", operation, err)
 		}
 		if a.Code != "" {
-			return &endpoint.APIError{Operation: operation, Region: region, Answer: a}
+			return &endpoint.APIError{Operation: operation, Region: region, Response: a}
 		}
 		return decode(operation, a.Output, out)
 	})

@@ -29,7 +29,7 @@ type Param struct {
 	choices    []string // if not nil, the valid values
 
 	// If most is not zero, these limit a Duration in a schedule.
-	least, most time.Duration
+	min, max time.Duration
 }
 
 // Type is the type of a parameter's value, and its placeholder in a synopsis.
@@ -113,14 +113,14 @@ func (p Param) checkDuration(value string, where Where) error {
 	if err != nil {
 		return err
 	}
-	limited := p.most != 0 && where.Has(AnySchedule)
+	limited := p.max != 0 && where.Has(AnySchedule)
 	switch {
-	case d < 0 && p.least >= 0:
+	case d < 0 && p.min >= 0:
 		return fmt.Errorf("invalid duration %.40q: must not be negative", value)
 	case d == 0 && p.Required:
 		return fmt.Errorf("invalid duration %.40q: must not be 0", value)
-	case limited && (d < p.least || d > p.most):
-		return fmt.Errorf("invalid duration %.40q: must be between %s and %s", value, p.least, p.most)
+	case limited && (d < p.min || d > p.max):
+		return fmt.Errorf("invalid duration %.40q: must be between %s and %s", value, p.min, p.max)
 	}
 	return nil
 }

@@ -27,7 +27,7 @@ var (
 var (
 	oneWay  = Param{Name: "one-way", Type: Switch, unlisted: true, Help: "apply only to traffic from A to B"}
 	latency = Param{
-		Name: "latency", Type: Duration, Required: true, keyword: "by", positional: true, most: fault.MaxLatency,
+		Name: "latency", Type: Duration, Required: true, keyword: "by", positional: true, max: fault.MaxLatency,
 		Help: "latency to add (required)",
 	}
 	probability = Param{
@@ -163,7 +163,7 @@ var table = []*Spec{{
 	Name: "clock", Command: "clock advance", In: everywhere,
 	Params: []Param{{
 		Name: "by", Type: Duration, Required: true, keyword: "ahead", positional: true, noFlag: true,
-		least: time.Second, most: maxJump,
+		min: time.Second, max: maxJump,
 	}},
 	Effect: "Advances the clock of every Region",
 }, {
@@ -269,7 +269,7 @@ var table = []*Spec{{
 	Effect: "Kills the node, damages a file and restarts it. Five seconds later, replaces it",
 }, {
 	Name: "skew", In: Simulation, Targets: oneNode, Lasts: true, Degrades: true, Unlogged: true, MinNodes: 3,
-	Params: []Param{{Name: "by", Type: Duration, Required: true, keyword: "by", least: -maxJump, most: maxJump}},
+	Params: []Param{{Name: "by", Type: Duration, Required: true, keyword: "by", min: -maxJump, max: maxJump}},
 	Effect: "Makes the node's wall clock jump ahead or, with a negative duration, back",
 }, {
 	Name: "starve", In: Simulation, Targets: nodeSet, Lasts: true, Degrades: true, Unlogged: true,

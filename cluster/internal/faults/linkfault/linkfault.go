@@ -52,8 +52,8 @@ func (f Faults) Between(a, b string) Faults {
 	})
 }
 
-// Slowing omits the partitions, which leave the links that they do not cut as fast as before.
-func (f Faults) Slowing() Faults {
+// WithoutPartitions keeps the faults that slow links down. A partition does not slow the links that it spares.
+func (f Faults) WithoutPartitions() Faults {
 	return f.filter(func(r fault.Rule) bool { return r.Kind != fault.Partition })
 }
 

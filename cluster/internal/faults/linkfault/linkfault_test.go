@@ -9,7 +9,7 @@ import (
 	"github.com/meridian-kms/meridian/region/peer/fault"
 )
 
-func cut(a, b string) fault.Rule { return fault.Rule{Kind: fault.Partition, A: a, B: b} }
+func partition(a, b string) fault.Rule { return fault.Rule{Kind: fault.Partition, A: a, B: b} }
 
 func TestReachability(t *testing.T) {
 	for _, tt := range []struct {
@@ -18,10 +18,10 @@ func TestReachability(t *testing.T) {
 		separate  bool // r/1 and r/2
 	}{
 		{nil, "r/1 r/2 r/3", false},
-		{Faults{cut("r/1", "r")}, "r/2 r/3", true},
-		{Faults{cut("r/2", "r/1"), cut("r/1", "r/3")}, "r/2 r/3", true},
-		{Faults{cut("r/1", "r/3")}, "r/1 r/2 r/3", false},
-		{Faults{cut("r", "r")}, "", true},
+		{Faults{partition("r/1", "r")}, "r/2 r/3", true},
+		{Faults{partition("r/2", "r/1"), partition("r/1", "r/3")}, "r/2 r/3", true},
+		{Faults{partition("r/1", "r/3")}, "r/1 r/2 r/3", false},
+		{Faults{partition("r", "r")}, "", true},
 		{Faults{{Kind: fault.Partition, A: "r/1", B: "r", OneWay: true}}, "r/2 r/3", true},
 		{Faults{{Kind: fault.Partition, A: "r", B: "r/1", OneWay: true}}, "r/1 r/2 r/3", true},
 		{Faults{{Kind: fault.Drop, A: "r/1", B: "r", P: 1}}, "r/2 r/3", true},
@@ -41,7 +41,7 @@ func TestInsideSelectsFaults(t *testing.T) {
 	owned := fault.Rule{Kind: fault.Partition, A: "r/1", B: "r", Owner: "chaos-1"}
 	timed := fault.Rule{Kind: fault.Partition, A: "r/2", B: "r", Until: time.Now().Add(24 * time.Hour)}
 	expired := fault.Rule{Kind: fault.Partition, A: "r/3", B: "r", Until: time.Unix(1, 0)}
-	table := fault.Table{Format: fault.Format, Rules: Faults{owned, timed, expired, cut("r", "s"), cut("s", "s")}}
+	table := fault.Table{Format: fault.Format, Rules: Faults{owned, timed, expired, partition("r", "s"), partition("s", "s")}}
 	if err := layout.WriteFile(dir.FaultsFile(), table, 0o600); err != nil {
 		t.Fatal(err)
 	}

@@ -75,8 +75,8 @@ func firstCrashIn(dir layout.NodeDir, since time.Time) (*Crash, error) {
 	}
 
 	last := runs[len(runs)-1]
-	refusedToStart := !last.ended.Before(since) && slices.ContainsFunc(last.lines, isCommandError)
-	if refusedToStart { // which explains the exit file
+	failedToStart := !last.ended.Before(since) && slices.ContainsFunc(last.lines, isCommandError)
+	if failedToStart { // which explains the exit file
 		return nil, nil
 	}
 	if cause := failureExit(dir, since); cause != "" {

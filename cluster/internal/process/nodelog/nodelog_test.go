@@ -11,7 +11,7 @@ import (
 
 const node = "us-east-1/1"
 
-var began = time.Date(2020, 1, 1, 0, 0, 0, 5e8, time.UTC)
+var startTime = time.Date(2020, 1, 1, 0, 0, 0, 5e8, time.UTC)
 
 func must(t *testing.T, err error) {
 	t.Helper()
@@ -32,7 +32,7 @@ func withFile(t *testing.T, name, text string, at time.Time) layout.Dir {
 
 func wantCrash(t *testing.T, dir layout.Dir, want bool) {
 	t.Helper()
-	crash, err := FirstCrash(dir, node, began)
+	crash, err := FirstCrash(dir, node, startTime)
 	must(t, err)
 	if got := crash != nil; got != want {
 		t.Errorf("got the crash %+v, want one: %t", crash, want)
@@ -63,25 +63,25 @@ func TestCauses(t *testing.T) {
 		{"exit.json", `{"code":137}`, false},
 	} {
 		t.Run(tc.text, func(t *testing.T) {
-			wantCrash(t, withFile(t, tc.file, tc.text, began.Add(time.Second)), tc.crash)
-			wantCrash(t, withFile(t, tc.file, tc.text, began.Add(-time.Second)), false)
+			wantCrash(t, withFile(t, tc.file, tc.text, startTime.Add(time.Second)), tc.crash)
+			wantCrash(t, withFile(t, tc.file, tc.text, startTime.Add(-time.Second)), false)
 		})
 	}
 }
 
 func TestExitOnAFullDisk(t *testing.T) {
-	dir := withFile(t, "exit.json", "", began)
+	dir := withFile(t, "exit.json", "", startTime)
 	must(t, os.Truncate(dir.Node(node).Exit(), 0))
-	must(t, os.Chtimes(dir.Node(node).Exit(), began, began))
+	must(t, os.Chtimes(dir.Node(node).Exit(), startTime, startTime))
 	wantCrash(t, dir, true)
 }
 
 func TestRefusalExplainsTheExitFile(t *testing.T) {
 	for _, exit := range []string{`{"code":3}`, ""} {
 		for _, offset := range []time.Duration{-time.Second, time.Second} {
-			dir := withFile(t, "log", "meridian: its files are not accessible", began.Add(offset))
+			dir := withFile(t, "log", "meridian: its files are not accessible", startTime.Add(offset))
 			must(t, os.WriteFile(dir.Node(node).Exit(), []byte(exit), 0o600))
-			must(t, os.Chtimes(dir.Node(node).Exit(), began, began))
+			must(t, os.Chtimes(dir.Node(node).Exit(), startTime, startTime))
 			wantCrash(t, dir, offset < 0) // an older refusal explains nothing
 		}
 	}
@@ -89,7 +89,7 @@ func TestRefusalExplainsTheExitFile(t *testing.T) {
 
 func TestRestartKeepsTheTimeOfACrash(t *testing.T) {
 	for _, offset := range []time.Duration{-time.Millisecond, time.Millisecond} {
-		dir := withFile(t, "log", "panic: nil map", began.Add(offset))
+		dir := withFile(t, "log", "panic: nil map", startTime.Add(offset))
 		log, err := os.OpenFile(dir.Node(node).Log(), os.O_APPEND|os.O_WRONLY, 0)
 		must(t, err)
 		MarkStart(log)
@@ -99,14 +99,14 @@ func TestRestartKeepsTheTimeOfACrash(t *testing.T) {
 }
 
 func TestCrashOfAReplacedNode(t *testing.T) {
-	dir := withFile(t, "log", "panic: nil map", began)
+	dir := withFile(t, "log", "panic: nil map", startTime)
 	must(t, os.Rename(string(dir.Node(node)), string(dir.Node(node))+".lost-20200101T000001.000Z"))
 	wantCrash(t, dir, true)
 }
 
 func TestSaveKeepsTheLogsOfFormerNodes(t *testing.T) {
 	for _, suffix := range []string{".lost-20200101T000001.000Z", ".removed-20200101T000001.000Z"} {
-		dir := withFile(t, "log", "panic: nil map", began)
+		dir := withFile(t, "log", "panic: nil map", startTime)
 		must(t, os.Rename(string(dir.Node(node)), string(dir.Node(node))+suffix))
 		target := t.TempDir()
 		must(t, Save(dir, nil, target))
@@ -122,7 +122,7 @@ func TestSaveKeepsTheLogsOfFormerNodes(t *testing.T) {
 func FuzzFirstCrash(f *testing.F) {
 	f.Add("a\npanic: b\n--- start 2021-01-01T00:00:01Z; last output 2021-01-01T00:00:00Z\nc")
 	f.Fuzz(func(t *testing.T, text string) {
-		crash, err := FirstCrash(withFile(t, "log", text, began), node, began)
+		crash, err := FirstCrash(withFile(t, "log", text, startTime), node, startTime)
 		must(t, err)
 		if crash != nil && !slices.Contains(crash.Excerpt, crash.Cause) {
 			t.Errorf("the excerpt %q lacks the cause %q", crash.Excerpt, crash.Cause)

@@ -19,16 +19,16 @@ func TestNodes(t *testing.T) {
 	removal := func(node string) faultlog.Fault {
 		return faultlog.Action(faultlog.Membership, node, node+" is removed")
 	}
-	later := began.Add(time.Second)
+	later := startTime.Add(time.Second)
 	faults := faultlog.History{Entries: []faultlog.Entry{
-		{Fault: removal("r/5"), End: began.Add(-time.Second)},
+		{Fault: removal("r/5"), End: startTime.Add(-time.Second)},
 		{Fault: faultlog.Action(faultlog.Membership, "r/1", "a node is added: r/1"), End: later},
 		{Fault: removal("r/1"), End: later, Error: "no quorum"},
 		{Fault: removal("r/3"), End: later},
 		{Fault: removal("r/4"), End: later},
 	}}
 
-	here, missing := Nodes(dir, file, faults, began)
+	here, missing := Nodes(dir, file, faults, startTime)
 	if want := []string{"r/1", "r/3"}; !slices.Equal(here, want) {
 		t.Errorf("the nodes with a log are %q, want %q", here, want)
 	}

@@ -27,10 +27,10 @@ func panicAndRecover(value string) (details slog.Attr) {
 }
 
 func TestRecoveredPanicShowsItsPlace(t *testing.T) {
-	for _, record := range records(t, began, "request failed", panicAndRecover("nil map")) {
-		dir := withFile(t, "log", record, began)
+	for _, record := range records(t, startTime, "request failed", panicAndRecover("nil map")) {
+		dir := withFile(t, "log", record, startTime)
 		must(t, os.Rename(string(dir.Node(node)), string(dir.Node(node))+".lost-20200101T000001.000Z"))
-		p, err := FirstPanic(dir, node, began.Add(time.Microsecond))
+		p, err := FirstPanic(dir, node, startTime.Add(time.Microsecond))
 		must(t, err)
 		if p == nil {
 			t.Fatalf("found no panic in %s", record)
@@ -45,20 +45,20 @@ func TestRecoveredPanicShowsItsPlace(t *testing.T) {
 }
 
 func TestEarlierPanicIsIgnored(t *testing.T) {
-	for _, record := range records(t, began.Add(-time.Millisecond), "request failed", panicAndRecover("nil map")) {
-		p, err := FirstPanic(withFile(t, "log", record, began.Add(time.Hour)), node, began)
+	for _, record := range records(t, startTime.Add(-time.Millisecond), "request failed", panicAndRecover("nil map")) {
+		p, err := FirstPanic(withFile(t, "log", record, startTime.Add(time.Hour)), node, startTime)
 		must(t, err)
 		if p != nil {
-			t.Errorf("got a panic of %v, want none before %v", p.Time, began)
+			t.Errorf("got a panic of %v, want none before %v", p.Time, startTime)
 		}
 	}
 }
 
 func TestRuntimeCrashIsDated(t *testing.T) {
 	for _, offset := range []time.Duration{-time.Second, time.Second} {
-		dir := withFile(t, "log", "SIGABRT: abort", began.Add(offset))
+		dir := withFile(t, "log", "SIGABRT: abort", startTime.Add(offset))
 		const alive = false
-		crash, err := FirstRuntimeCrashIn(dir.Node(node).Log(), alive, began)
+		crash, err := FirstRuntimeCrashIn(dir.Node(node).Log(), alive, startTime)
 		must(t, err)
 		if found := crash != nil; found != (offset > 0) {
 			t.Errorf("%v after the beginning, got the crash %+v", offset, crash)
@@ -78,12 +78,12 @@ func FuzzParsePanic(f *testing.F) {
 		if p := ParsePanic(text); p != nil && p.Excerpt()[0] != p.Message {
 			t.Errorf("the excerpt %q lacks the message", p.Excerpt())
 		}
-		for _, record := range records(t, began, text, "path", text) {
+		for _, record := range records(t, startTime, text, "path", text) {
 			if ParsePanic(record) != nil {
 				t.Errorf("found a panic in %s", record)
 			}
 		}
-		for _, record := range records(t, began, text, "path", text, panicAndRecover(text)) {
+		for _, record := range records(t, startTime, text, "path", text, panicAndRecover(text)) {
 			if ParsePanic(record) == nil {
 				t.Errorf("found no panic in %s", record)
 			}

@@ -34,7 +34,7 @@ func TestSkewedClocks(t *testing.T) {
 
 	var out strings.Builder
 	var commands Grouper
-	diagram := timeline.NewDiagram(&out, []string{"a", "b"}, 100, false, true)
+	diagram := timeline.NewDiagram(&out, []string{"a", "b"}, timeline.Layout{Width: 100, KeyIDs: true})
 	for e, ok := merger.Next(timeline.WaitAll); ok; e, ok = merger.Next(timeline.WaitAll) {
 		c := commands.Add(&e)
 		if c == nil {

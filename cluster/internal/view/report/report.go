@@ -163,8 +163,8 @@ type Output struct {
 	Evidence []Section
 }
 
-// opening returns the section with the command that repeats the run, if there is one.
-func (o Output) opening() []Section {
+// rerunSection returns the section with the command that repeats the run, if there is one.
+func (o Output) rerunSection() []Section {
 	if o.Rerun == "" {
 		return nil
 	}
@@ -196,7 +196,7 @@ func (p *Page) Write(w io.Writer) error {
 	}
 	machine := fmt.Sprintf("%s/%s, %d-CPU, %s", runtime.GOOS, runtime.GOARCH, runtime.NumCPU(), runtime.Version())
 	page := *p
-	page.Sections = append(out.opening(), withEvidence(p.Sections, out.Evidence)...)
+	page.Sections = append(out.rerunSection(), withEvidence(p.Sections, out.Evidence)...)
 	page.Facts = append(Facts{
 		{"Command", shellquote.Join(out.Args...)},
 		{"Version", cmp.Or(p.Version, out.Version)},

@@ -23,24 +23,29 @@ const (
 // column, and an arrow leads from the sender of a message to the event that it caused. If the
 // columns would be too narrow, a compact layout puts the text to the right of all columns.
 type Diagram struct {
-	w       io.Writer
-	regions []string
-	column  int  // width of each Region's column
-	compact bool // use the compact layout, with text to the right of the last column
-	width   int
-	colour  bool
-	keys    bool // prefix each event with its key ID
-	day     string
-	lastKey string // of the previous heading
+	w           io.Writer
+	regions     []string
+	columnWidth int
+	compact     bool // use the compact layout, with text to the right of the last column
+	width       int
+	color       bool
+	keyIDs      bool // prefix each event with its key ID
+	day         string
+	lastKey     string // of the previous heading
 }
 
-// NewDiagram returns a Diagram that writes lines of the given width to w. If keys is set, each
-// event is prefixed with its key ID.
-func NewDiagram(w io.Writer, regions []string, width int, colour, keys bool) *Diagram {
-	d := &Diagram{w: w, regions: regions, width: max(width, 40), colour: colour, keys: keys}
-	d.column = (d.width - timeWidth) / max(len(regions), 1)
-	if d.column < minTextWidth {
-		d.column, d.compact = laneWidth, true
+// Layout controls how a Diagram looks.
+type Layout struct {
+	Width         int
+	Color, KeyIDs bool
+}
+
+// NewDiagram returns a Diagram that writes to w.
+func NewDiagram(w io.Writer, regions []string, l Layout) *Diagram {
+	d := &Diagram{w: w, regions: regions, width: max(l.Width, 40), color: l.Color, keyIDs: l.KeyIDs}
+	d.columnWidth = (d.width - timeWidth) / max(len(regions), 1)
+	if d.columnWidth < minTextWidth {
+		d.columnWidth, d.compact = laneWidth, true
 	}
 	return d
 }
@@ -49,7 +54,7 @@ func NewDiagram(w io.Writer, regions []string, width int, colour, keys bool) *Di
 // It omits the key if the previous heading had the same one. The first call also writes the Region names.
 func (d *Diagram) DrawCommand(heading *Entry, events []Entry) error {
 	text := fmt.Sprintf("#%d %s%s", heading.Seq, heading.FullText(), d.cause(heading))
-	if d.keys && heading.Key != "" && heading.Key != d.lastKey {
+	if d.keyIDs && heading.Key != "" && heading.Key != d.lastKey {
 		text += " (" + ShortKey(heading.Key) + ")"
 	}
 	d.lastKey = heading.Key
@@ -68,7 +73,7 @@ func (d *Diagram) DrawMarks(marks []Mark) error {
 			l.put(0, clock, dimStyle)
 			l.put(timeWidth, strings.Repeat("═", d.width-timeWidth), faultStyle)
 			l.put(timeWidth, lead+text+" ", faultStyle)
-			l.write(&b, d.colour)
+			l.write(&b, d.color)
 			clock = ""
 		}
 	}
@@ -113,7 +118,7 @@ func (d *Diagram) noteRows(b *strings.Builder, e *Entry) {
 	for _, text := range wrap(note, d.width-x, d.width-x) {
 		l := d.blank(len(d.regions))
 		l.put(x-1, " "+text+" ", alarmStyle)
-		l.write(b, d.colour)
+		l.write(b, d.color)
 	}
 }
 
@@ -123,7 +128,7 @@ func (d *Diagram) header(b *strings.Builder) {
 	if !d.compact {
 		l := newLine(d.width)
 		for i, name := range d.regions {
-			l.put(d.lane(i), truncate(name, d.column-1), plainStyle)
+			l.put(d.lane(i), truncate(name, d.columnWidth-1), plainStyle)
 		}
 		l.write(b, false)
 		return
@@ -136,7 +141,7 @@ func (d *Diagram) header(b *strings.Builder) {
 }
 
 // lane returns the x position of a Region's vertical line.
-func (d *Diagram) lane(region int) int { return timeWidth + region*d.column }
+func (d *Diagram) lane(region int) int { return timeWidth + region*d.columnWidth }
 
 // blank returns a line that is empty except for the given number of vertical lanes.
 func (d *Diagram) blank(lanes int) *line {
@@ -185,7 +190,7 @@ func (d *Diagram) rows(b *strings.Builder, e *Entry, clock, label string) {
 			}
 			d.arrow(l, causeLane, eventLane, stopX)
 		}
-		l.write(b, d.colour)
+		l.write(b, d.color)
 	}
 }
 
@@ -193,7 +198,7 @@ func (d *Diagram) rows(b *strings.Builder, e *Entry, clock, label string) {
 func (d *Diagram) detailRows(b *strings.Builder, e *Entry) {
 	const indent = 2 // a bullet and a space
 	label := e.Text
-	if d.keys && e.Key != "" {
+	if d.keyIDs && e.Key != "" {
 		label = ShortKey(e.Key) + " " + label
 	}
 	x, width := d.textArea(e.Region)
@@ -203,7 +208,7 @@ func (d *Diagram) detailRows(b *strings.Builder, e *Entry) {
 			l.put(x, "·", dimStyle)
 		}
 		l.put(x+indent, text, dimStyle)
-		l.write(b, d.colour)
+		l.write(b, d.color)
 	}
 }
 
@@ -214,7 +219,7 @@ func (d *Diagram) textArea(region string) (x, width int) {
 		return x, max(d.width-x, minTextWidth)
 	}
 	// The text has a space on each side, between the marker and the next lane.
-	return d.lane(max(slices.Index(d.regions, region), 0)) + 2, d.column - 3
+	return d.lane(max(slices.Index(d.regions, region), 0)) + 2, d.columnWidth - 3
 }
 
 // arrow draws a message arrow between two lanes. A leftward arrow stops at position end so that it
@@ -229,7 +234,7 @@ func (d *Diagram) arrow(l *line, from, to, end int) {
 	}
 	for x := a + step; x != stop; x += step {
 		stroke := "─"
-		if (x-timeWidth)%d.column == 0 {
+		if (x-timeWidth)%d.columnWidth == 0 {
 			stroke = "┼"
 		}
 		l.put(x, stroke, arrowStyle)

@@ -63,14 +63,14 @@ func (l *line) put(x int, text string, i style) {
 
 // write appends the line and a newline to b, without trailing spaces. It emits ANSI escapes if
 // colour is set.
-func (l *line) write(b *strings.Builder, colour bool) {
+func (l *line) write(b *strings.Builder, color bool) {
 	n := len(l.chars)
 	for n > 0 && l.chars[n-1] == ' ' {
 		n--
 	}
 	current := plainStyle
 	for x := range n {
-		if i := l.styles[x]; colour && i != current && l.chars[x] != ' ' {
+		if i := l.styles[x]; color && i != current && l.chars[x] != ' ' {
 			if current != plainStyle {
 				b.WriteString(resetStyle)
 			}

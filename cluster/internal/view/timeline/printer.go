@@ -60,7 +60,7 @@ func (p *Printer) addColumn(region string) {
 }
 
 func (p *Printer) startDiagram() {
-	p.diagram = NewDiagram(p.Out, p.columns, p.Width, p.Color, p.KeyIDs)
+	p.diagram = NewDiagram(p.Out, p.columns, Layout{Width: p.Width, Color: p.Color, KeyIDs: p.KeyIDs})
 }
 
 func (p *Printer) flush() error {

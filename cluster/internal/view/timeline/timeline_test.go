@@ -86,11 +86,14 @@ func golden(t *testing.T, name string, got []byte) {
 func TestGolden(t *testing.T) {
 	events, regions := recorded(t)
 	entries := merge(t, events, regions)
+	diagram := func(l Layout) func(*bytes.Buffer) func(*Entry) error {
+		return func(b *bytes.Buffer) func(*Entry) error { return NewDiagram(b, regions, l).Draw }
+	}
 	for name, show := range map[string]func(*bytes.Buffer) func(*Entry) error{
-		"story.120.txt":   func(b *bytes.Buffer) func(*Entry) error { return NewDiagram(b, regions, 120, false, false).Draw },
-		"story.80.txt":    func(b *bytes.Buffer) func(*Entry) error { return NewDiagram(b, regions, 80, false, false).Draw },
-		"story.60.txt":    func(b *bytes.Buffer) func(*Entry) error { return NewDiagram(b, regions, 60, false, true).Draw },
-		"story.colour":    func(b *bytes.Buffer) func(*Entry) error { return NewDiagram(b, regions, 100, true, true).Draw },
+		"story.120.txt":   diagram(Layout{Width: 120}),
+		"story.80.txt":    diagram(Layout{Width: 80}),
+		"story.60.txt":    diagram(Layout{Width: 60, KeyIDs: true}),
+		"story.colour":    diagram(Layout{Width: 100, Color: true, KeyIDs: true}),
 		"story.mermaid":   func(b *bytes.Buffer) func(*Entry) error { return export(t, b, "mermaid", regions).Add },
 		"story.shiviz":    func(b *bytes.Buffer) func(*Entry) error { return export(t, b, "shiviz", regions).Add },
 		"story.out.jsonl": func(b *bytes.Buffer) func(*Entry) error { return export(t, b, "json", regions).Add },
@@ -403,7 +406,8 @@ func FuzzDraw(f *testing.F) {
 		}
 		for _, width := range []int{0, 45, 120} {
 			var b bytes.Buffer
-			if err := NewDiagram(&b, []string{"a", "b"}, width, false, true).DrawCommand(&e, []Entry{e}); err != nil {
+			diagram := NewDiagram(&b, []string{"a", "b"}, Layout{Width: width, KeyIDs: true})
+			if err := diagram.DrawCommand(&e, []Entry{e}); err != nil {
 				t.Fatal(err)
 			}
 			if bytes.ContainsAny(b.Bytes(), "\x1b\r\x07\x00") {
@@ -466,7 +470,7 @@ func TestStatusSummaryShowsConsent(t *testing.T) {
 // Draw renders one entry, without the command that it belongs to.
 func (d *Diagram) Draw(e *Entry) error {
 	text := e.Text
-	if d.keys && e.Key != "" {
+	if d.keyIDs && e.Key != "" {
 		text = ShortKey(e.Key) + " " + text
 	}
 	return d.draw(e, text+d.cause(e), nil)

@@ -14,7 +14,7 @@ const pauseLead = time.Second
 func (w Wait) Since(start time.Time, h faultlog.History) (_ Wait, ok bool) {
 	foundFault := false // in place before the command
 	addedFault := false
-	w.caught = nil
+	w.pausedMidway = nil
 	for _, e := range h.Entries {
 		if e.IsAction() || e.Kind == faultlog.Lag {
 			continue
@@ -25,12 +25,12 @@ func (w Wait) Since(start time.Time, h faultlog.History) (_ Wait, ok bool) {
 			foundFault = true
 		}
 		if e.Kind == faultlog.Paused && e.Active() && e.Begin.After(start.Add(-pauseLead)) {
-			w.caught = append(w.caught, e.A)
+			w.pausedMidway = append(w.pausedMidway, e.A)
 		}
 	}
 
 	if w.Injects { // from its first fault on, the waits are part of its experiment
 		return w, foundFault && !addedFault
 	}
-	return w, w.Goal != Query || len(w.caught) > 0
+	return w, w.Goal != Query || len(w.pausedMidway) > 0
 }

@@ -35,13 +35,13 @@ func (f *findings) checkRegion(r view.RegionStatus) {
 	needsVotes := !canWrite && goal != Started && len(faults.Electable(serving, len(voters))) == 0
 	f.checkAbsent(r, func(n view.NodeStatus) bool { return f.wait.needsNode(n) || (needsVotes && !n.ReadReplica) })
 
-	isCutOff := func(n view.NodeStatus) bool { return f.wait.needsNode(n) && faults.Separate(n.Name, r.Leader) }
+	isPartitioned := func(n view.NodeStatus) bool { return f.wait.needsNode(n) && faults.Separate(n.Name, r.Leader) }
 	splitsVotes := len(serving) > len(voters)/2 || len(faults.Electable(voters, len(voters))) == 0
 	switch {
-	case needsVotes && splitsVotes, slices.ContainsFunc(r.Nodes, isCutOff):
+	case needsVotes && splitsVotes, slices.ContainsFunc(r.Nodes, isPartitioned):
 		f.blocking = append(f.blocking, faults...)
 	case canWrite && f.wait.needsReplication(): // an isolated follower does not slow the leader's commits
-		f.suspects = append(f.suspects, faults.Slowing()...)
+		f.suspects = append(f.suspects, faults.WithoutPartitions()...)
 	default:
 		f.suspects = append(f.suspects, faults...)
 	}

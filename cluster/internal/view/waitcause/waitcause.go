@@ -38,9 +38,9 @@ type Wait struct {
 	Except  string   // a Region that the command does not wait for
 	Injects bool     // the command injects faults of its own
 
-	// caught lists the nodes that were paused while the command ran. Commands avoid a node that is already paused,
-	// but one of these may hold a request.
-	caught []string
+	// pausedMidway lists the nodes that were paused while the command ran. Commands avoid a node that is already
+	// paused, but one of these may hold a request.
+	pausedMidway []string
 
 	partial bool // the status was cut short
 }
@@ -129,7 +129,7 @@ func (w Wait) concernsRegion(region string) bool {
 // needsNode reports whether the wait lasts until n is ready.
 func (w Wait) needsNode(n view.NodeStatus) bool {
 	// A wait for replication moves on to the next leader.
-	if n.State == view.Paused && slices.Contains(w.caught, n.Name) && !w.needsReplication() {
+	if n.State == view.Paused && slices.Contains(w.pausedMidway, n.Name) && !w.needsReplication() {
 		return true
 	}
 	if w.Goal != Started && w.Goal != Joined {

@@ -41,7 +41,7 @@ func regionOf(name, nodes string) view.RegionStatus {
 func TestCause(t *testing.T) {
 	type change = func(*view.Status)
 	inject := func(rule fault.Rule) change { return func(s *view.Status) { s.Faults = append(s.Faults, rule) } }
-	cut := func(a, b string) change { return inject(fault.Rule{Kind: fault.Partition, A: a, B: b}) }
+	partition := func(a, b string) change { return inject(fault.Rule{Kind: fault.Partition, A: a, B: b}) }
 	delay := func(a, b string) change {
 		return inject(fault.Rule{Kind: fault.Delay, A: a, B: b, Latency: time.Second})
 	}
@@ -89,24 +89,24 @@ func TestCause(t *testing.T) {
 	check("full disk", on(AllReady), "lrs", "e/3 is not running: status", func(s *view.Status) { s.DiskFull = true })
 	check("cluster down", on(Leader), "sss", "e is not running: status", func(s *view.Status) { s.SupervisorPID = 0 })
 
-	check("split", on(Leader), "uuu", "partition e <-> e is injected: heal", cut("e", "e"))
+	check("split", on(Leader), "uuu", "partition e <-> e is injected: heal", partition("e", "e"))
 	check("split and stopped", on(Leader), "sss",
-		"partition e <-> e is injected; e is stopped: heal and start e", cut("e", "e"))
+		"partition e <-> e is injected; e is stopped: heal and start e", partition("e", "e"))
 	check("isolated voter", on(Leader), "uus",
-		"partition e/1 <-> e is injected; e/3 is stopped: heal and start e/3", cut("e/1", "e"))
+		"partition e/1 <-> e is injected; e/3 is stopped: heal and start e/3", partition("e/1", "e"))
 	check("isolated follower", on(AllReady), "lurrs",
-		"partition e/2 <-> e is injected; e/5 is stopped: heal and start e/5", cut("e/2", "e"))
+		"partition e/2 <-> e is injected; e/5 is stopped: heal and start e/5", partition("e/2", "e"))
 	check("slow", on(Joined), "lru", "delay e <-> e latency 1s is injected: heal", delay("e", "e"))
-	check("replication is not needed", on(AllReady), "lrr", "", cut("e", "w"), pauseSync)
+	check("replication is not needed", on(AllReady), "lrr", "", partition("e", "w"), pauseSync)
 
-	check("partition", on(LinksConverged), "lrs", "partition e <-> w is injected: heal", cut("e", "w"), lag)
+	check("partition", on(LinksConverged), "lrs", "partition e <-> w is injected: heal", partition("e", "w"), lag)
 	check("sync pause", on(LinksConverged), "lrr", "replication is paused in w: sync resume",
 		pauseSync, delay("e", "w"))
 	check("slow link", on(LinksConverged), "lrr", "delay w <-> e latency 1s is injected: heal", delay("w", "e"))
 	check("each fault once", on(LinksConverged), "lrr",
-		"delay e <-> w latency 1s, partition e <-> w are injected: heal", cut("e", "w"), delay("e", "w"))
-	check("idle link", on(KeyConverged), "lrr", "the Regions have not converged: status", cut("e", "w"))
-	check("lag profile", on(KeyConverged), "lru", "the lag profile delays replication: status", lag, cut("e/3", "e"))
+		"delay e <-> w latency 1s, partition e <-> w are injected: heal", partition("e", "w"), delay("e", "w"))
+	check("idle link", on(KeyConverged), "lrr", "the Regions have not converged: status", partition("e", "w"))
+	check("lag profile", on(KeyConverged), "lru", "the lag profile delays replication: status", lag, partition("e/3", "e"))
 	check("an advance skips the lag", on(Delivered), "lrr", "", lag)
 	check("firewall", on(LinksConverged), "lrr", "e cannot reach w: status",
 		func(s *view.Status) { s.Regions[0].DownLinks = []string{"w"} })

@@ -70,7 +70,7 @@ func Find(nodes []*Node, size int) map[string]Finding {
 	findings := map[string]Finding{}
 	for _, n := range nodes {
 		for _, other := range nodes {
-			finding, found := judge(n, other, nodes, size)
+			finding, found := evidenceAgainst(n, other, nodes, size)
 			_, hasFinding := findings[n.Name]
 			if found && (finding.Outvoted || !hasFinding) {
 				findings[n.Name] = finding
@@ -80,8 +80,8 @@ func Find(nodes []*Node, size int) map[string]Finding {
 	return findings
 }
 
-// judge returns the evidence against n that results from comparing it with other.
-func judge(n, other *Node, nodes []*Node, size int) (finding Finding, found bool) {
+// evidenceAgainst compares n with other, and returns the finding against n, if any.
+func evidenceAgainst(n, other *Node, nodes []*Node, size int) (finding Finding, found bool) {
 	seq, what := firstDifference(n, other)
 	if what == "" {
 		return Finding{}, false
@@ -187,7 +187,7 @@ func Uncompared(nodes []*Node) (lines []string) {
 	for _, n := range nodes {
 		var ahead, reasons []string
 		for _, other := range nodes {
-			if reason := obstacle(n, other); reason != "" {
+			if reason := whyIncomparable(n, other); reason != "" {
 				ahead = append(ahead, other.Name)
 				reasons = append(reasons, reason)
 			}
@@ -202,9 +202,9 @@ func Uncompared(nodes []*Node) (lines []string) {
 	return lines
 }
 
-// obstacle returns why n cannot be compared with a node that is ahead of it, or "". One record that both have is
+// whyIncomparable returns why n cannot be compared with a node that is ahead of it, or "". One record that both have is
 // enough, because its hash covers all earlier ones.
-func obstacle(n, ahead *Node) string {
+func whyIncomparable(n, ahead *Node) string {
 	if n.Seq == 0 || n.Seq >= ahead.Seq {
 		return ""
 	}

@@ -20,15 +20,15 @@ const (
 	motoDataPath  = "/moto-api/data.json"
 )
 
-// surroundings are what outlasts the temporary server of a program's run, under explore or chaos: the emulator at
-// --forward-to. Each run must find it empty, but only what earlier runs have put there may be deleted.
-type surroundings struct {
+// upstreamEmulator is at --forward-to, and outlasts the temporary server of a program's run under explore or chaos.
+// Each run must find it empty, but only what earlier runs have put there may be deleted.
+type upstreamEmulator struct {
 	moto string // URL; empty unless the emulator is moto
 }
 
-// claimSurroundings refuses an emulator that has data. The caller must call release.
-func (o *programServerFlags) claimSurroundings(ctx context.Context, a *app) (*surroundings, error) {
-	s := new(surroundings)
+// claimUpstream rejects an emulator that has data. The caller must call release.
+func (o *programServerFlags) claimUpstream(ctx context.Context, a *app) (*upstreamEmulator, error) {
+	s := new(upstreamEmulator)
 	if o.forwardTo != "" {
 		origin := strings.TrimRight(o.forwardTo, "/")
 		isMoto, err := checkMotoIsEmpty(ctx, origin)
@@ -47,7 +47,7 @@ func (o *programServerFlags) claimSurroundings(ctx context.Context, a *app) (*su
 
 // release is like reset after the last run, even an interrupted one. It only prints an error, which must not cost a
 // finished run its result.
-func (s *surroundings) release(ctx context.Context, a *app) {
+func (s *upstreamEmulator) release(ctx context.Context, a *app) {
 	if err := s.reset(context.WithoutCancel(ctx)); err != nil {
 		a.note("warning: %s", message(err))
 	}
@@ -61,7 +61,7 @@ func asUsageIfStateInUse(err error) error {
 }
 
 // reset removes what the previous run has left.
-func (s *surroundings) reset(ctx context.Context) error {
+func (s *upstreamEmulator) reset(ctx context.Context) error {
 	if s.moto == "" {
 		return nil
 	}

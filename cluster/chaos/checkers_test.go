@@ -35,7 +35,7 @@ func recordWorkload(t *testing.T, length time.Duration, faults chaos.Schedule) *
 	return h
 }
 
-func TestDefaultRunIsJudged(t *testing.T) {
+func TestDefaultRunIsChecked(t *testing.T) {
 	sizetest.Slow(t)
 	t.Parallel()
 	h := recordWorkload(t, 10*time.Second, nil)
@@ -44,11 +44,11 @@ func TestDefaultRunIsJudged(t *testing.T) {
 	}
 	verdicts := clients.All(h, clients.Options{})
 	for _, v := range verdicts {
-		if v.Word() != "ok" {
+		if v.Result() != "ok" {
 			t.Error(v)
 		}
 	}
-	if c := verdicts[0].Coverage; 100*c.Judged < 95*c.Answered {
+	if c := verdicts[0].Coverage; 100*c.Judged < 95*c.Completed {
 		t.Errorf("less than 95%% are judged: %s", clients.Summary(verdicts))
 	}
 }

@@ -70,7 +70,7 @@ func TestRoute(t *testing.T) {
 		{Step{Operation: "ReplicateKey", Region: "b", Other: "c"}, "a", "c"},
 		{Step{Operation: "UpdatePrimaryRegion", Region: "b", Other: "a"}, "a", "b"},
 		{Step{Operation: "UpdatePrimaryRegion", Region: "a"}, "", ""},
-		{Step{Operation: "ScheduleKeyDeletion", Class: Doomed, Region: "a", Other: "b"}, "a", "b"},
+		{Step{Operation: "ScheduleKeyDeletion", Class: Deletable, Region: "a", Other: "b"}, "a", "b"},
 		{Step{Operation: "ScheduleKeyDeletion", Class: Churn, Region: "b", Other: "a"}, "b", "a"},
 		{Step{Operation: "ScheduleKeyDeletion", Class: Churn, Region: "a", Other: "b"}, "", ""},
 	} {

@@ -133,9 +133,9 @@ func (c *customizer) inspect(ctx context.Context) {
 		byAlias.ByAlias = true
 		c.generator.Do(ctx, c.key, byAlias)
 
-		byGuest := c.step("Encrypt", region)
-		byGuest.Guest = true
-		c.generator.Do(ctx, c.key, byGuest)
+		crossAccount := c.step("Encrypt", region)
+		crossAccount.Guest = true
+		c.generator.Do(ctx, c.key, crossAccount)
 	}
 }
 

@@ -76,7 +76,7 @@ func TestOnlyDisposableClusterGetsLongAdvances(t *testing.T) {
 		if want := printed[0].By + test.extra; advanced != want {
 			t.Errorf("%s: the clock advanced by %v, want %v", test.name, advanced, want)
 		}
-		if late := report.Faults[0].Late; late != "" {
+		if late := report.Faults[0].OverrunError; late != "" {
 			t.Errorf("%s: the advance is incomplete: %s", test.name, late)
 		}
 		if report.Schedule != printed.String() {
@@ -144,8 +144,8 @@ func TestNodeClientsObeyPace(t *testing.T) {
 			t.Fatalf("%s sent no request", name)
 		}
 		const firstStep = 2 // CreateKey and ReplicateKey
-		if c := report.ByClient[i]; c.OK+c.Refused > firstStep {
-			t.Errorf("%s sent %d requests, want at most %d", c.Name, c.OK+c.Refused, firstStep)
+		if c := report.ByClient[i]; c.OK+c.Rejected > firstStep {
+			t.Errorf("%s sent %d requests, want at most %d", c.Name, c.OK+c.Rejected, firstStep)
 		}
 	}
 }
@@ -165,7 +165,7 @@ func TestReplicasAreAskedToActAsPrimary(t *testing.T) {
 	kmstest.OK(t, err)
 
 	isRejectedProbe := func(e history.Entry) bool {
-		return strings.HasPrefix(e.Client, "prober ") && e.Operation == "UpdatePrimaryRegion" && e.Outcome == history.Fault
+		return strings.HasPrefix(e.Client, "prober ") && e.Operation == "UpdatePrimaryRegion" && e.Outcome == history.Rejected
 	}
 	if !slices.ContainsFunc(h.Entries, isRejectedProbe) {
 		t.Error("no replica was asked for a move after the load")

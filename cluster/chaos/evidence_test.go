@@ -53,7 +53,7 @@ func TestViolationShowsRetriesAndMessages(t *testing.T) {
 		r := newRecordedRun(t, region)
 		r.Requests.LostResponse = 1
 		c := r.newLoadClient("c1", "", 0)
-		c.createKey(t.Context(), newSlots(Local)[0], region, "")
+		c.createKey(t.Context(), newSlots(SingleRegion)[0], region, "")
 		response := c.send(t.Context(), requestgen.Request{
 			Account: history.DefaultAccount, Region: region, Operation: "DescribeKey",
 			Input: map[string]any{"KeyId": "alias/absent"},
@@ -98,7 +98,7 @@ func TestDeliberateTimeoutsAreNotUnexplained(t *testing.T) {
 		change func(*client)
 		want   string
 	}{
-		"hasty retries":   {func(c *client) { c.addOption(retryHastily) }, "1 timed out on purpose"},
+		"hasty retries":   {func(c *client) { c.addOption(retryEarly) }, "1 timed out on purpose"},
 		"a short timeout": {func(c *client) { c.timeout = time.Second }, "1 timed out on purpose"},
 		"a patient one":   {func(*client) {}, "1 failed without a fault"},
 	} {
@@ -127,13 +127,13 @@ func TestUnsettledRunNamesAKey(t *testing.T) {
 		c := r.factory.newClient("c1", "", 0, r.keys)
 		// The partition comes first, because createKey may already replicate the key.
 		kmstest.OK(t, r.c.AddFaults(t.Context(), fault.Rule{Kind: fault.Partition, A: from, B: to}))
-		key := c.createKey(t.Context(), newSlots(Mobile)[0], from, "")
+		key := c.createKey(t.Context(), newSlots(MovingPrimary)[0], from, "")
 		c.generator.Do(t.Context(), key, requestgen.Step{Operation: "ReplicateKey", Region: from, Other: to})
 
 		r.awaitConvergence(t.Context(), r.c, "the test began")
 		want := "key " + key.ID + " is waiting to replicate from " + from + " to " + to
-		if !strings.Contains(r.settled.Violation, want) {
-			t.Errorf("got the violation %q, want it to contain %q", r.settled.Violation, want)
+		if !strings.Contains(r.convergence.Violation, want) {
+			t.Errorf("got the violation %q, want it to contain %q", r.convergence.Violation, want)
 		}
 	})
 }

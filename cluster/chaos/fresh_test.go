@@ -196,16 +196,16 @@ func newAccessProbe(t *testing.T, c *bubbletest.Cluster) *accessProbe {
 // concurrently after each change.
 func (d *accessProbe) toggle(ctx context.Context, l accessChange, pause time.Duration) (times int, err error) {
 	d.ctx = context.WithoutCancel(ctx)
-	made, err := d.CreateKey(d.ctx, &l.key)
+	created, err := d.CreateKey(d.ctx, &l.key)
 	if err != nil {
 		return 0, err
 	}
-	d.key, d.alias = *made.KeyMetadata.KeyId, "alias/"+l.change
+	d.key, d.alias = *created.KeyMetadata.KeyId, "alias/"+l.change
 	err = second(d.CreateAlias(d.ctx, &kms.CreateAliasInput{AliasName: &d.alias, TargetKeyId: &d.key}))
 	if err == nil && l.startsClosed {
 		err = l.open(d)
 	}
-	name := strings.Replace(*made.KeyMetadata.Arn, "key/"+d.key, d.alias, 1)
+	name := strings.Replace(*created.KeyMetadata.Arn, "key/"+d.key, d.alias, 1)
 	for ; err == nil && ctx.Err() == nil; times++ {
 		if err = l.close(d); err == nil {
 			d.use(name, false)

@@ -42,7 +42,7 @@ func TestRuleExcusesOnlyItsHits(t *testing.T) {
 	for name, edit := range map[string]func(*history.Entry){
 		"a description that nobody wrote": func(e *history.Entry) { e.Answer.Description = "never written" },
 		"the rule's error, without a hit": func(e *history.Entry) {
-			e.Outcome, e.Code = history.Fault, "DisabledException"
+			e.Outcome, e.Code = history.Rejected, "DisabledException"
 			e.Answer = history.Response{}
 		},
 	} {

@@ -144,7 +144,7 @@ func TestLifeCyclesObeyPace(t *testing.T) {
 	}
 }
 
-func TestOtherClientsWriteIsUnjudged(t *testing.T) {
+func TestOtherClientsWriteIsSkipped(t *testing.T) {
 	t.Parallel()
 	createKey := func(c *bubbletest.Cluster) { c.KMS("us-east-1").Make(false) }
 	report, _ := runLifeCycles(t, chaos.Options{For: 2 * time.Second, Pace: time.Second}, "", createKey)

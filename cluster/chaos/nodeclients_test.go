@@ -13,7 +13,7 @@ import (
 	smithyhttp "github.com/aws/smithy-go/transport/http"
 )
 
-func TestHastyRetryMeetsItsFirstAttempt(t *testing.T) {
+func TestEarlyRetryMeetsItsFirstAttempt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var mu sync.Mutex
 		inFlight := map[string]int{} // by invocation ID
@@ -24,7 +24,7 @@ func TestHastyRetryMeetsItsFirstAttempt(t *testing.T) {
 			isRetry := inFlight[id] > 1
 			mu.Unlock()
 			if !isRetry {
-				time.Sleep(2 * hastyTimeout)
+				time.Sleep(2 * earlyRetryTimeout)
 			}
 			mu.Lock()
 			defer mu.Unlock()
@@ -34,11 +34,11 @@ func TestHastyRetryMeetsItsFirstAttempt(t *testing.T) {
 		client := kms.New(kms.Options{Region: "us-east-1", HTTPClient: smithyhttp.ClientDoFunc(respond)})
 		for range 20 { // the SDK's usual backoff is random, and sometimes short enough
 			began := time.Now()
-			_, err := client.EnableKey(t.Context(), &kms.EnableKeyInput{KeyId: new("k")}, retryHastily)
-			if took := time.Since(began); err != nil || took >= 2*hastyTimeout {
+			_, err := client.EnableKey(t.Context(), &kms.EnableKeyInput{KeyId: new("k")}, retryEarly)
+			if took := time.Since(began); err != nil || took >= 2*earlyRetryTimeout {
 				t.Errorf("got %v after %s of virtual time, want the response to the retry", err, took)
 			}
 		}
-		time.Sleep(2 * hastyTimeout) // for the first attempt
+		time.Sleep(2 * earlyRetryTimeout) // for the first attempt
 	})
 }

@@ -97,7 +97,7 @@ func (s Schedule) Separated(rule OverlapRule) Schedule {
 	return s
 }
 
-// markUnmet sets Displaced for each fault that was not active together with one that it was written to overlap.
+// markUnmet sets TimingNote for each fault that was not active together with one that it was written to overlap.
 func markUnmet(applied []Applied) {
 	var ran []*Applied
 	for i := range applied {
@@ -120,7 +120,7 @@ func markUnmet(applied []Applied) {
 		if gap := time.Duration(b.Begin - cmp.Or(a.reverting, a.End)); hasDuration && gap > 0 {
 			text := fmt.Sprintf("it began %s after the end of %s %s, which it should overlap",
 				gap.Round(time.Millisecond), a.Fault.At, a.Text)
-			b.Displaced = cmp.Or(b.Displaced, text)
+			b.TimingNote = cmp.Or(b.TimingNote, text)
 		}
 		return true
 	})
@@ -145,13 +145,13 @@ func checkSchedule(applied []Applied, missed []Missed, written Schedule) clients
 		case a.Idle != "":
 			note("did not run", a.Idle)
 			continue
-		case required && a.Displaced != "":
-			note("not as written", a.Displaced)
+		case required && a.TimingNote != "":
+			note("not as written", a.TimingNote)
 			continue
 		case a.isIncompleteAdvance():
-			note("incomplete", a.Late)
-		case required && a.Late != "":
-			note("late or incomplete", a.Late)
+			note("incomplete", a.OverrunError)
+		case required && a.OverrunError != "":
+			note("late or incomplete", a.OverrunError)
 		}
 		v.Checked++
 	}

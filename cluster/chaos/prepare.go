@@ -46,7 +46,7 @@ func (r *run) createInitialKeys(ctx context.Context, c *client) error {
 		return nil
 	}
 	for _, region := range regions {
-		for _, class := range []Class{Local, Doomed} { // the classes of single-Region keys
+		for _, class := range []Class{SingleRegion, Deletable} {
 			for _, s := range r.keys.regions[region][class] {
 				if err := fill(s, class, region); err != nil {
 					return err
@@ -61,7 +61,7 @@ func (r *run) createInitialKeys(ctx context.Context, c *client) error {
 			}
 		}
 	}
-	for _, s := range r.keys.shared[Mobile][:permanentKeys] { // the probes' keys, which are never replaced
+	for _, s := range r.keys.shared[MovingPrimary][:permanentKeys] { // the probes' keys, which are never replaced
 		if err := r.encryptEverywhere(ctx, c, s); err != nil {
 			return err
 		}

@@ -81,7 +81,7 @@ func (inj *injector) atPrimaries(concurrency int, send keyRequest) error {
 		}
 		err := b.sendToLeaders(ctx, keys, silent)
 		if err == nil && !b.accepted.Load() {
-			inj.a.Idle = "no multi-Region key accepted the request"
+			inj.result.Idle = "no multi-Region key accepted the request"
 		}
 		return err
 	})
@@ -116,7 +116,7 @@ func (b *keyBatch) sendToLeaders(ctx context.Context, keys []view.KeyRow, silent
 
 	err := cmp.Or(errs...)
 	if err != nil && b.served.Load() {
-		b.a.Late = "some keys were skipped: " + err.Error()
+		b.result.OverrunError = "some keys were skipped: " + err.Error()
 		return nil
 	}
 	return err

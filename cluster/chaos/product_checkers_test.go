@@ -10,7 +10,7 @@ import (
 )
 
 // setInitialLag does what `meridian up --lag` does.
-func (w *world) setInitialLag() {
+func (w *fixture) setInitialLag() {
 	if w.mode.lag == "" {
 		return
 	}

@@ -256,7 +256,7 @@ func (g generator) expand(text string) string {
 }
 
 // resolve replaces $keyN by the key in slot N, and $ruleN and $faultN by one that is active.
-func (w *world) resolve(text string) string {
+func (w *fixture) resolve(text string) string {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return placeholder.ReplaceAllStringFunc(text, func(name string) string {
@@ -290,7 +290,7 @@ const (
 
 // api sends a request to the control API and checks what holds for every route. The status is 0 if
 // the request did not end.
-func (w *world) api(method, target, body string) (status int, response []byte) {
+func (w *fixture) api(method, target, body string) (status int, response []byte) {
 	follows := strings.Contains(target, "follow=true")
 	timeout := controlTimeout
 	if follows {
@@ -326,7 +326,7 @@ func (w *world) api(method, target, body string) (status int, response []byte) {
 }
 
 // must sends a request that has to succeed, and decodes the response into out unless that is nil.
-func (w *world) must(p property, method, target, body string, out any) bool {
+func (w *fixture) must(p property, method, target, body string, out any) bool {
 	status, response := w.api(method, target, body)
 	if status == 0 || status >= 300 {
 		w.violate(p, "%s %s %s: status %d: %s", method, target, body, status, response)
@@ -339,7 +339,7 @@ func (w *world) must(p property, method, target, body string, out any) bool {
 }
 
 // control takes a step on the control API. alone means that no other client changes the faults.
-func (w *world) control(c *controlRequest, alone bool) {
+func (w *fixture) control(c *controlRequest, alone bool) {
 	target, body := w.resolve(c.target), w.resolve(c.json)
 	if c.direct {
 		w.startDirectly(body)
@@ -367,7 +367,7 @@ func (w *world) control(c *controlRequest, alone bool) {
 }
 
 // startDirectly starts the nodes that body names without telling the gateway.
-func (w *world) startDirectly(body string) {
+func (w *fixture) startDirectly(body string) {
 	var in controlapi.Nodes
 	if json.Unmarshal([]byte(body), &in) != nil {
 		return

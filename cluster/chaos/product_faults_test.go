@@ -29,7 +29,7 @@ const (
 // faultList is a list of faults that were, or may have been, active.
 type faultList []controlapi.Fault
 
-func (w *world) listFaults() faultList {
+func (w *fixture) listFaults() faultList {
 	var list controlapi.Faults
 	w.must(reported, "GET", "/faults", "", &list)
 	return list.Faults
@@ -89,7 +89,7 @@ func hangs(list []*rules.Rule) bool {
 
 // clientTimeout gives up early on a request that a rule may hold forever, because virtual time costs
 // CPU time.
-func (w *world) clientTimeout(account, region, operation string) time.Duration {
+func (w *fixture) clientTimeout(account, region, operation string) time.Duration {
 	if hangs(w.listed.rulesFor(account, region, operation)) {
 		return 2 * time.Second
 	}
@@ -98,7 +98,7 @@ func (w *world) clientTimeout(account, region, operation string) time.Duration {
 
 // noteFaults records the faults that a control request may have injected, because they may be gone
 // again when the round ends. A route that is not named here must not disturb any request.
-func (w *world) noteFaults(c *controlRequest, status int, response []byte) {
+func (w *fixture) noteFaults(c *controlRequest, status int, response []byte) {
 	if status >= 400 && status < 500 {
 		return // a rejected request must change nothing
 	}
@@ -135,7 +135,7 @@ func (w *world) noteFaults(c *controlRequest, status int, response []byte) {
 }
 
 // checkEffect checks that the list of faults reflects a successful control request.
-func (w *world) checkEffect(c *controlRequest, body string, response []byte) {
+func (w *fixture) checkEffect(c *controlRequest, body string, response []byte) {
 	var out struct {
 		ID    string
 		Nodes []string
@@ -163,7 +163,7 @@ func (w *world) checkEffect(c *controlRequest, body string, response []byte) {
 }
 
 // checkExchange checks a request's outcome against the faults that may have been active in its round.
-func (w *world) checkExchange(x *exchange, possible faultList) {
+func (w *fixture) checkExchange(x *exchange, possible faultList) {
 	matching := possible.rulesFor(x.account, x.region, x.operation)
 	w.checkDocumented(x, matching)
 	if x.timedOut && !hangs(matching) {
@@ -205,7 +205,7 @@ func (w *world) checkExchange(x *exchange, possible faultList) {
 }
 
 // checkFaultsApply checks that a request did not escape a fault that was listed throughout its round.
-func (w *world) checkFaultsApply(x *exchange) {
+func (w *fixture) checkFaultsApply(x *exchange) {
 	if x.ok() && w.listed.hasID("stopped:"+x.region) {
 		w.violate(reported, "%s is listed as stopped, but served %v", x.region, x)
 	}
@@ -224,7 +224,7 @@ func (w *world) checkFaultsApply(x *exchange) {
 }
 
 // checkDocumented checks that AWS documents a response, unless a rule asked for that very error.
-func (w *world) checkDocumented(x *exchange, matching []*rules.Rule) {
+func (w *fixture) checkDocumented(x *exchange, matching []*rules.Rule) {
 	if x.ok() || x.status == 0 {
 		return
 	}
@@ -250,7 +250,7 @@ func (w *world) checkDocumented(x *exchange, matching []*rules.Rule) {
 
 // checkReports compares the server's reports with each other, and sends requests that the faults must
 // or must not affect.
-func (w *world) checkReports() {
+func (w *fixture) checkReports() {
 	var status view.Status
 	if !w.must(reported, "GET", "/status", "", &status) {
 		return
@@ -293,7 +293,7 @@ func (w *world) checkReports() {
 }
 
 // decryptAfterRotation lets stale reads meet a ciphertext whose key material is newer than its key.
-func (w *world) decryptAfterRotation(region string) {
+func (w *fixture) decryptAfterRotation(region string) {
 	k, _ := w.createKey(&kmsRequest{region: region})
 	if k == nil {
 		return
@@ -312,7 +312,7 @@ func (w *world) decryptAfterRotation(region string) {
 }
 
 // checkLinks checks that every link to a stopped Region is reported as down.
-func (w *world) checkLinks() {
+func (w *fixture) checkLinks() {
 	for deadline := time.Now().Add(recoveryTime); ; time.Sleep(time.Second) {
 		var report controlapi.Replication
 		w.must(reported, "GET", "/replication", "", &report)
@@ -334,7 +334,7 @@ func (w *world) checkLinks() {
 
 // checkReplicationBlocked checks that a new replica does not cross the first partition or pause
 // between running Regions.
-func (w *world) checkReplicationBlocked(running []string) {
+func (w *fixture) checkReplicationBlocked(running []string) {
 	for _, f := range w.listed {
 		from, to := f.A, f.B
 		switch {
@@ -360,7 +360,7 @@ func (w *world) checkReplicationBlocked(running []string) {
 }
 
 // endRound checks the round's requests, and reads the faults for the next one.
-func (w *world) endRound() {
+func (w *fixture) endRound() {
 	if w.checkAlive() {
 		after := w.listFaults()
 		possible := slices.Concat(w.listed, w.added, after)

@@ -83,15 +83,15 @@ func (g generator) kmsSteps() (steps []step) {
 	return steps
 }
 
-// key is what the clients know about a key. world.mu guards the fields after Key.
+// key is what the clients know about a key. fixture.mu guards the fields after Key.
 type key struct {
 	*requestgen.Key
 
 	members    []string          // the Regions in which CreateKey or ReplicateKey succeeded
-	doomed     bool              // its deletion may have been scheduled in some Region
+	deletable  bool              // its deletion may have been scheduled in some Region
 	plaintexts map[string]string // by ciphertext
 	writing    int               // writes in flight
-	changed    int64             // world.ticks at the start or end of the latest write
+	changed    int64             // fixture.ticks at the start or end of the latest write
 	// uncertainUntil is when a write without a definite response can no longer take effect.
 	uncertainUntil time.Time
 }
@@ -129,8 +129,8 @@ func (x *exchange) injected() rules.Effect {
 
 // genuine reports whether the response tells the Region's current state.
 func (x *exchange) genuine() bool {
-	madeUp := x.injected() != "" && x.injected() != rules.Latency
-	return x.status != 0 && x.status < 500 && x.code != kmsapi.ThrottlingException && !x.stale && !madeUp
+	injected := x.injected() != "" && x.injected() != rules.Latency
+	return x.status != 0 && x.status < 500 && x.code != kmsapi.ThrottlingException && !x.stale && !injected
 }
 
 // kmsTimeout is longer than the gateway's wait for a node plus its timeouts for three nodes.
@@ -138,7 +138,7 @@ const kmsTimeout = 30 * time.Second
 
 // call sends one KMS request through the gateway, without retries. The outcome is checked when the
 // round ends.
-func (w *world) call(account, region, operation string, input map[string]any, headers ...string) *exchange {
+func (w *fixture) call(account, region, operation string, input map[string]any, headers ...string) *exchange {
 	id := fmt.Sprintf("00000000-0000-4000-8000-%012d", w.ticks.Add(1))
 	body, err := json.Marshal(input)
 	kmstest.OK(w.t, err)
@@ -185,7 +185,7 @@ func (w *world) call(account, region, operation string, input map[string]any, he
 }
 
 // findCall returns the request log's entry for an invocation ID, or nil.
-func (w *world) findCall(account, id string) *rules.Call {
+func (w *fixture) findCall(account, id string) *rules.Call {
 	var log controlapi.Calls
 	w.must(reported, "GET", fmt.Sprintf("/calls?account=%s&after=%d", account, w.lastCall), "", &log)
 	for _, c := range log.Calls {
@@ -197,7 +197,7 @@ func (w *world) findCall(account, id string) *rules.Call {
 }
 
 // requests returns a generator of requests, which calls observe for each one that has ended.
-func (w *world) requests(observe func(requestgen.Request, *exchange)) *requestgen.Generator {
+func (w *fixture) requests(observe func(requestgen.Request, *exchange)) *requestgen.Generator {
 	send := func(_ context.Context, r requestgen.Request) requestgen.Response {
 		x := w.call(r.Account, r.Region, r.Operation, r.Input)
 		observe(r, x)
@@ -211,7 +211,7 @@ func (w *world) requests(observe func(requestgen.Request, *exchange)) *requestge
 
 // kms takes a step on the KMS API, and returns its last request. It returns nil if the step needs a key that does
 // not exist.
-func (w *world) kms(req *kmsRequest) (last *exchange) {
+func (w *fixture) kms(req *kmsRequest) (last *exchange) {
 	if req.operation == "CreateKey" {
 		_, x := w.createKey(req)
 		return x
@@ -232,7 +232,7 @@ func (w *world) kms(req *kmsRequest) (last *exchange) {
 }
 
 // keyFor returns the key in the request's slot, and tries to fill the slot if it is empty.
-func (w *world) keyFor(req *kmsRequest) *key {
+func (w *fixture) keyFor(req *kmsRequest) *key {
 	w.mu.Lock()
 	k := w.keys[req.slot]
 	w.mu.Unlock()
@@ -246,7 +246,7 @@ func (w *world) keyFor(req *kmsRequest) *key {
 	return k
 }
 
-func (w *world) createKey(req *kmsRequest) (k *key, x *exchange) {
+func (w *fixture) createKey(req *kmsRequest) (k *key, x *exchange) {
 	spec := requestgen.Spec{Account: accounts[req.slot%len(accounts)], MultiRegion: req.slot < keySlots-1}
 	generator := w.requests(func(_ requestgen.Request, sent *exchange) { x = sent })
 	created := generator.Create(w.ctx, spec, requestgen.Step{Region: req.region})
@@ -262,7 +262,7 @@ func (w *world) createKey(req *kmsRequest) (k *key, x *exchange) {
 }
 
 // prepare returns the generator's step for a request.
-func (w *world) prepare(req *kmsRequest, k *key) requestgen.Step {
+func (w *fixture) prepare(req *kmsRequest, k *key) requestgen.Step {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	s := requestgen.Step{
@@ -281,12 +281,12 @@ func (w *world) prepare(req *kmsRequest, k *key) requestgen.Step {
 	case "UpdatePrimaryRegion":
 		s.Other = k.members[req.pick%len(k.members)]
 	case "ScheduleKeyDeletion":
-		k.doomed = true
+		k.deletable = true
 	}
 	return s
 }
 
-func (w *world) noteWrite(k *key, inFlight int) {
+func (w *fixture) noteWrite(k *key, inFlight int) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	k.writing += inFlight
@@ -294,7 +294,7 @@ func (w *world) noteWrite(k *key, inFlight int) {
 }
 
 // learn updates what the clients know about k, and checks the plaintext that Decrypt returns.
-func (w *world) learn(k *key, input map[string]any, x *exchange) {
+func (w *fixture) learn(k *key, input map[string]any, x *exchange) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if !x.ok() {

@@ -302,7 +302,7 @@ func (g generator) controlSteps() (steps []step) {
 // The choice uses weighted rendezvous hashing. A route that is added to the API then replaces only
 // the steps that it wins, and a seed that is kept as a regression test otherwise keeps its plan.
 func (g generator) route() (chosen route) {
-	draw := g.Uint64()
+	sample := g.Uint64()
 	best := math.Inf(1)
 	for _, rt := range g.routes {
 		weight := 1.0
@@ -312,7 +312,7 @@ func (g generator) route() (chosen route) {
 				weight = 16
 			}
 		}
-		if score := -math.Log(uniformHash(draw, rt.ID)) / weight; score < best {
+		if score := -math.Log(uniformHash(sample, rt.ID)) / weight; score < best {
 			chosen, best = rt, score
 		}
 	}

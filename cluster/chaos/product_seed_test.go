@@ -45,7 +45,7 @@ func (m mode) seededRegions() (primary, replica string) {
 	return m.regions[0], m.regions[len(m.regions)-1]
 }
 
-func (w *world) writeSeedFile() string {
+func (w *fixture) writeSeedFile() string {
 	primary, replica := w.mode.seededRegions()
 	path := filepath.Join(w.t.TempDir(), "keys.yaml")
 	text := fmt.Sprintf(seedTemplate, seededKeyID, seedAccount, primary, seededAlias, replica)
@@ -54,7 +54,7 @@ func (w *world) writeSeedFile() string {
 }
 
 // seedRunningCluster applies the seed file as `meridian up` does when the cluster already runs.
-func (w *world) seedRunningCluster() {
+func (w *fixture) seedRunningCluster() {
 	keys, err := clusterflags.ReadSeeds(w.writeSeedFile())
 	kmstest.OK(w.t, err)
 	stop := w.useSeededNames(w.server.HTTP)
@@ -67,7 +67,7 @@ func (w *world) seedRunningCluster() {
 
 // useSeededNames runs clients that read the seeded key and try to take its alias, until stop is called.
 // Each then finishes its current request.
-func (w *world) useSeededNames(c *http.Client) (stop func()) {
+func (w *fixture) useSeededNames(c *http.Client) (stop func()) {
 	if !w.mode.seeded {
 		return func() {}
 	}
@@ -108,7 +108,7 @@ func (w *world) useSeededNames(c *http.Client) (stop func()) {
 
 // callAsSeedAccount sends a request that is not part of the history. The status is 0 if the response is
 // missing or stale.
-func (w *world) callAsSeedAccount(c *http.Client, region, operation string, input any) (status int, body string) {
+func (w *fixture) callAsSeedAccount(c *http.Client, region, operation string, input any) (status int, body string) {
 	ctx, cancel := context.WithTimeout(w.ctx, time.Second) // a rule may make the request hang
 	defer cancel()
 	text, err := json.Marshal(input)

@@ -26,7 +26,7 @@ func productSituations(routes []route) []string {
 }
 
 // countSituations counts the rare situations of the round that has just been played.
-func (w *world) countSituations(steps []step) {
+func (w *fixture) countSituations(steps []step) {
 	atOnce := 0
 	for i, s := range steps {
 		first := i == 0 || steps[i-1].client != s.client

@@ -31,14 +31,14 @@ type waitStart struct {
 	time time.Time
 }
 
-func (w *world) beginWait() waitStart { return waitStart{w.ticks.Add(1), time.Now()} }
+func (w *fixture) beginWait() waitStart { return waitStart{w.ticks.Add(1), time.Now()} }
 
 // checkVisible checks that every Region shows the writes that preceded a successful wait for
 // convergence. If only is not empty, the wait was for that key.
 //
 // It skips a key that was written after the wait began, because the Regions may rightly disagree
 // about it. The other keys are checked even while clients write.
-func (w *world) checkVisible(wait waitStart, only string, headers ...string) {
+func (w *fixture) checkVisible(wait waitStart, only string, headers ...string) {
 	if w.round.resets || w.round.advancesClock { // these change keys without a KMS request
 		return
 	}
@@ -59,7 +59,7 @@ func (w *world) checkVisible(wait waitStart, only string, headers ...string) {
 
 // checkNoConvergence checks that a wait for convergence fails if a Region has just stopped. That Region
 // may hold writes that its peers do not know of, and they may not have noticed yet that it is gone.
-func (w *world) checkNoConvergence(faults faultList) {
+func (w *fixture) checkNoConvergence(faults faultList) {
 	if !slices.ContainsFunc(w.mode.regions, faults.stops) {
 		return
 	}
@@ -68,7 +68,7 @@ func (w *world) checkNoConvergence(faults faultList) {
 	}
 }
 
-func (w *world) checkKeyVisible(k *key, wait waitStart, headers []string) {
+func (w *fixture) checkKeyVisible(k *key, wait waitStart, headers []string) {
 	snapshot := func() (_ key, untouched bool) {
 		w.mu.Lock()
 		defer w.mu.Unlock()
@@ -94,7 +94,7 @@ func (w *world) checkKeyVisible(k *key, wait waitStart, headers []string) {
 	for _, x := range responses {
 		state := x.text("KeyMetadata.KeyState")
 		switch {
-		case !x.genuine() || (known.doomed && x.code == kmsapi.NotFoundException):
+		case !x.genuine() || (known.deletable && x.code == kmsapi.NotFoundException):
 		case !x.ok() || state == "Creating" || state == "Updating":
 			w.violate(converges, "a wait for convergence returned, but the key is not ready (%s): %v", state, x)
 		case first == nil:
@@ -122,7 +122,7 @@ func sharedProperties(x *exchange) string {
 }
 
 // checkHeal checks that `heal --all` removes every fault, and that the Regions then converge.
-func (w *world) checkHeal() {
+func (w *fixture) checkHeal() {
 	if !w.must(converges, "POST", "/heal", `{"all": true}`, nil) {
 		return
 	}
@@ -140,7 +140,7 @@ func (w *world) checkHeal() {
 }
 
 // runCheckers runs the checkers of chaos tests on a healed cluster.
-func (w *world) runCheckers() {
+func (w *fixture) runCheckers() {
 	w.recorder.Mark(history.Quiet)
 	w.checkVisible(w.beginWait(), "", "X-Meridian-Consistency", "strong")
 	w.endRound()
@@ -154,14 +154,14 @@ func (w *world) runCheckers() {
 	}
 }
 
-func (w *world) checkVerdict(v clients.Verdict) {
+func (w *fixture) checkVerdict(v clients.Verdict) {
 	if !v.OK() {
 		w.violate(checkers, "%v", v)
 	}
 }
 
 // checkHistory checks all requests of the run, across its resets and restarts.
-func (w *world) checkHistory() {
+func (w *fixture) checkHistory() {
 	recording.NewFaultMarker(faultlog.Open(w.server.Dir, nil), w.recorder).Write()
 	kmstest.OK(w.t, w.recorder.Flush())
 	h, err := history.Read(bytes.NewReader(w.history.Bytes()))
@@ -171,7 +171,7 @@ func (w *world) checkHistory() {
 	}
 }
 
-func (w *world) newHistory() {
+func (w *fixture) newHistory() {
 	w.history = new(bytes.Buffer)
 	var err error
 	w.recorder, err = history.NewRecorder(w.history, history.Header{})
@@ -179,7 +179,7 @@ func (w *world) newHistory() {
 }
 
 // forgetKeys starts over after a round with a reset.
-func (w *world) forgetKeys() {
+func (w *fixture) forgetKeys() {
 	w.keys = [keySlots]*key{}
 	w.created = nil
 	w.resets++
@@ -204,7 +204,7 @@ func withoutVolatile(text []byte) string {
 
 // describeServer returns the response of every route that reads and needs no input, by route. The
 // event and audit logs of a new server depend on timing, so it keeps only their mentions of accounts.
-func (w *world) describeServer() map[string]string {
+func (w *fixture) describeServer() map[string]string {
 	w.must(converges, "POST", "/converge", "", nil)
 	responses := map[string]string{}
 	for _, rt := range w.routes {
@@ -229,7 +229,7 @@ func (w *world) describeServer() map[string]string {
 }
 
 // checkReset checks that a reset makes the server equal to a new one.
-func (w *world) checkReset() {
+func (w *fixture) checkReset() {
 	if !w.must(resets, "POST", "/reset", "", nil) {
 		return
 	}
@@ -243,7 +243,7 @@ func (w *world) checkReset() {
 
 // transcript sends the plan's KMS requests one at a time, and returns the responses without the values
 // that are random by design.
-func (w *world) transcript(p plan) (responses []string) {
+func (w *fixture) transcript(p plan) (responses []string) {
 	// Steps begin at fixed times, so that what depends on Region time is the same in every mode.
 	const interval = time.Second
 	w.unpaged = true // random IDs decide what a page holds

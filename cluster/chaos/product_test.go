@@ -124,17 +124,17 @@ type violation struct {
 // run executes a plan and returns its first violation, or nil.
 func (s *productSearch) run(t *testing.T, p plan) *violation {
 	if !p.compareModes {
-		return s.inWorld(t, p.seed, p.mode, func(w *world) { w.play(p) })
+		return s.inFixture(t, p.seed, p.mode, func(w *fixture) { w.play(p) })
 	}
 	other := defaultMode()
 	if p.mode.String() == other.String() {
 		other = mode{up: true, persistent: true, nodes: 1, regions: p.mode.regions}
 	}
 	var want []string
-	if found := s.inWorld(t, p.seed, other, func(w *world) { want = w.transcript(p) }); found != nil {
+	if found := s.inFixture(t, p.seed, other, func(w *fixture) { want = w.transcript(p) }); found != nil {
 		return found
 	}
-	return s.inWorld(t, p.seed, p.mode, func(w *world) {
+	return s.inFixture(t, p.seed, p.mode, func(w *fixture) {
 		for i, got := range w.transcript(p) {
 			s.stats.count("responses compared across modes")
 			if got != want[i] {
@@ -148,11 +148,11 @@ func (s *productSearch) run(t *testing.T, p plan) *violation {
 // goroutine spins or waits for a mutex, so no deadline in the bubble would expire.
 const stallTimeout = 15 * time.Minute
 
-// inWorld starts a server in a new bubble, calls use, and returns the first violation or nil.
-func (s *productSearch) inWorld(t *testing.T, seed uint64, m mode, use func(*world)) *violation {
+// inFixture starts a server in a new bubble, calls use, and returns the first violation or nil.
+func (s *productSearch) inFixture(t *testing.T, seed uint64, m mode, use func(*fixture)) *violation {
 	watchdog := time.AfterFunc(stallTimeout, func() { panic(t.Name() + " is stuck; SIGQUIT shows where") })
 	defer watchdog.Stop()
-	w := &world{productSearch: s, mode: m, canary: leak.New(), recovered: map[string]time.Time{}}
+	w := &fixture{productSearch: s, mode: m, canary: leak.New(), recovered: map[string]time.Time{}}
 	w.round.number = roundsPerPlan
 	inBubble(t, seed, func(t *testing.T) {
 		w.t = &serverT{T: t, w: w}
@@ -168,8 +168,8 @@ func (s *productSearch) inWorld(t *testing.T, seed uint64, m mode, use func(*wor
 	return w.violation
 }
 
-// world is a running server with what its clients know.
-type world struct {
+// fixture is a running server with what its clients know.
+type fixture struct {
 	*productSearch
 	t      testing.TB
 	ctx    context.Context
@@ -211,7 +211,7 @@ type roundInfo struct {
 	advancesClock bool
 }
 
-func (w *world) start() {
+func (w *fixture) start() {
 	o := bubbletest.Options{Folder: w.dir}
 	if w.mode.up {
 		o.Options = operate.Options{Regions: w.mode.regions, Nodes: w.mode.nodes, Consistency: w.mode.level}
@@ -232,7 +232,7 @@ func (w *world) start() {
 }
 
 // serve runs `meridian serve`. With a seed file, clients use its names from the start of the first node.
-func (w *world) serve(o bubbletest.Options) {
+func (w *fixture) serve(o bubbletest.Options) {
 	flags := w.mode.flags()
 	if w.mode.seeded {
 		flags = append(flags, "--seed-file", w.writeSeedFile())
@@ -252,7 +252,7 @@ func (w *world) serve(o bubbletest.Options) {
 }
 
 // play runs the rounds of p, heals the server and runs the checkers. It stops at a violation.
-func (w *world) play(p plan) {
+func (w *fixture) play(p plan) {
 	if !w.mode.persistent {
 		w.whenNew = w.describeServer()
 	}
@@ -265,7 +265,7 @@ func (w *world) play(p plan) {
 	w.runCheckers()
 }
 
-func (w *world) playRound(steps []step) {
+func (w *fixture) playRound(steps []step) {
 	w.round = roundInfo{number: steps[0].round, resets: steps[0].action == checkReset}
 	byClient := map[int][]step{}
 	controllers := map[int]bool{} // the clients that may change faults
@@ -302,7 +302,7 @@ func (w *world) playRound(steps []step) {
 }
 
 // take takes one step. alone means that no other client changes the faults in this round.
-func (w *world) take(s step, alone bool) {
+func (w *fixture) take(s step, alone bool) {
 	switch {
 	case w.violated():
 	case s.kms != nil:
@@ -324,7 +324,7 @@ func (w *world) take(s step, alone bool) {
 }
 
 // checkAlive reports whether the server still runs.
-func (w *world) checkAlive() bool {
+func (w *fixture) checkAlive() bool {
 	now, cancel := context.WithCancel(w.ctx)
 	cancel()
 	err := w.server.Wait(now)
@@ -335,7 +335,7 @@ func (w *world) checkAlive() bool {
 }
 
 // violate records a failed check. Only the first one counts, because it may cause the others.
-func (w *world) violate(p property, format string, args ...any) {
+func (w *fixture) violate(p property, format string, args ...any) {
 	w.logMu.Lock()
 	defer w.logMu.Unlock()
 	if w.violation == nil {
@@ -343,23 +343,23 @@ func (w *world) violate(p property, format string, args ...any) {
 	}
 }
 
-func (w *world) violated() bool {
+func (w *fixture) violated() bool {
 	w.logMu.Lock()
 	defer w.logMu.Unlock()
 	return w.violation != nil
 }
 
-func (w *world) logf(format string, args ...any) {
+func (w *fixture) logf(format string, args ...any) {
 	w.logMu.Lock()
 	defer w.logMu.Unlock()
 	w.log = append(w.log, time.Now().Format("04:05.000 ")+strings.TrimSpace(fmt.Sprintf(format, args...)))
 }
 
-// serverT passes the server's log and errors to the world, so that a failing run can be repeated while
+// serverT passes the server's log and errors to the fixture, so that a failing run can be repeated while
 // it is shrunk.
 type serverT struct {
 	*testing.T
-	w *world
+	w *fixture
 }
 
 func (t *serverT) Log(args ...any)                   { t.Logf("%s", fmt.Sprint(args...)) }

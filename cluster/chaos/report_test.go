@@ -17,9 +17,9 @@ import (
 // sampleRun returns a consistent history of one client and a matching, unchecked report.
 func sampleRun() (*history.History, *Report) {
 	h := &history.History{}
-	call := func(op string, at int64, ask history.Request, answer history.Response) {
+	call := func(op string, at int64, request history.Request, response history.Response) {
 		h.Entries = append(h.Entries, history.Entry{
-			Client: "c1", Region: "us-east-1", Level: "strong", Operation: op, Start: at * 1e9, End: at*1e9 + 1e7, Outcome: history.OK, Ask: ask, Answer: answer,
+			Client: "c1", Region: "us-east-1", Level: "strong", Operation: op, Start: at * 1e9, End: at*1e9 + 1e7, Outcome: history.OK, Ask: request, Answer: response,
 		})
 	}
 	kill := history.ScheduledFault{Text: "kill us-east-1/leader for 2s", Kind: "kill", Nodes: []string{"us-east-1/2"}}
@@ -35,7 +35,7 @@ func sampleRun() (*history.History, *Report) {
 			{Fault: Fault{Kind: Kill, Places: []string{"us-east-1/leader"}, For: 2e9}, Text: "kill us-east-1/leader for 2s", Nodes: []string{"us-east-1/2"}, Begin: 2e9, End: 5e9},
 		},
 		Samples: []Sample{
-			{At: 1e9, Lags: []relay.Lag{{From: "us-east-1", To: "eu-west-1", PendingKeys: 3, OldestMillis: 700}}, Silent: []string{"us-east-1"}},
+			{At: 1e9, Lags: []relay.Lag{{From: "us-east-1", To: "eu-west-1", PendingKeys: 3, OldestMillis: 700}}, Leaderless: []string{"us-east-1"}},
 			{At: 2e9, Lags: []relay.Lag{{From: "us-east-1", To: "eu-west-1"}}},
 		},
 		Loops: []*Loop{{Region: "us-east-1", Calls: 10, Failures: []LoopFailure{}}},
@@ -93,8 +93,8 @@ func TestReport(t *testing.T) {
 	if r.Writes != 1 {
 		t.Errorf("Writes = %v, want 1", r.Writes)
 	}
-	if r.Leadless["us-east-1"] != time.Second {
-		t.Errorf("time without a leader = %v, want %v", r.Leadless["us-east-1"], time.Second)
+	if r.LongestLeaderless["us-east-1"] != time.Second {
+		t.Errorf("time without a leader = %v, want %v", r.LongestLeaderless["us-east-1"], time.Second)
 	}
 	r.Lag = "adversarial"
 	page := renderHTML(t, r)
@@ -116,7 +116,7 @@ func TestDecryptLoopViolationHasItsRequests(t *testing.T) {
 	decrypt := func(line int, at int64) history.Entry {
 		return history.Entry{
 			Line: line, Client: "loop us-east-1", Region: "us-east-1", Operation: "Decrypt", Start: at + 1, End: at + 2,
-			Outcome: history.Fault, Code: "KMSInternalException", Ask: history.Request{Blob: "b"},
+			Outcome: history.Rejected, Code: "KMSInternalException", Ask: history.Request{Blob: "b"},
 		}
 	}
 	encrypt := history.Entry{
@@ -140,7 +140,7 @@ func TestDecryptLoopViolationHasItsRequests(t *testing.T) {
 func TestLeaderlessSamplesFormOneBar(t *testing.T) {
 	_, r := sampleRun()
 	silent := []string{"us-east-1"}
-	r.Samples = []Sample{{At: 1e9, Silent: silent}, {At: 2e9, Silent: silent}, {At: 3e9}, {At: 4e9, Silent: silent}}
+	r.Samples = []Sample{{At: 1e9, Leaderless: silent}, {At: 2e9, Leaderless: silent}, {At: 3e9}, {At: 4e9, Leaderless: silent}}
 	bars := r.lanes()[0].Intervals
 	if len(bars) != 2 {
 		t.Fatalf("bars = %+v, want exactly 2", bars)
@@ -198,7 +198,7 @@ func TestCheckLoops(t *testing.T) {
 		{"the Region is cut off", 3, fault(Isolate, "us-east-1"), 15e9, false},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			l := &Loop{Region: "us-east-1", Calls: 9, Failures: []LoopFailure{{Start: c.at, End: c.at + 1e8, Says: "no"}}}
+			l := &Loop{Region: "us-east-1", Calls: 9, Failures: []LoopFailure{{Start: c.at, End: c.at + 1e8, Message: "no"}}}
 			c.fault.voters = numberedVoters("us-east-1", c.nodes)
 			v := checkLoops([]*Loop{l}, []Applied{c.fault})
 			if l.Failures[0].Excused != c.excused || c.excused != (v.Violation == "") {
@@ -217,7 +217,7 @@ func TestEmptyReportRenders(t *testing.T) {
 }
 
 func TestTextHasNotesOnlyOfFailures(t *testing.T) {
-	coverage := &clients.Coverage{Answered: 2, Judged: 1, Unjudged: []clients.Unjudged{{Reason: "a reason", Requests: 1}}}
+	coverage := &clients.Coverage{Completed: 2, Judged: 1, Skipped: []clients.SkipCount{{Reason: "a reason", Requests: 1}}}
 	r := &Report{Verdicts: []clients.Verdict{
 		{Judge: "linearizable", Checked: 1, Notes: []string{"a statistic"}, Coverage: coverage},
 		{Judge: "schedule", Checked: 1, Notes: []string{"a skipped fault"}},
@@ -232,7 +232,7 @@ func TestTextHasNotesOnlyOfFailures(t *testing.T) {
 			t.Errorf("the text has %q: %t, want %t\n%s", part, got, want, text)
 		}
 	}
-	if len(coverage.Unjudged) == 0 {
+	if len(coverage.Skipped) == 0 {
 		t.Error("the report has lost the reasons, which its JSON needs")
 	}
 }

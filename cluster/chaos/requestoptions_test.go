@@ -23,7 +23,7 @@ func TestLostResponseMakesTheSDKRetryOnlyWrites(t *testing.T) {
 		r.Requests.LostResponse = 1
 
 		c := r.newLoadClient("c1", "", 0)
-		key := c.createKey(t.Context(), newSlots(Local)[0], region, "")
+		key := c.createKey(t.Context(), newSlots(SingleRegion)[0], region, "")
 		if key == nil {
 			t.Fatal("CreateKey failed, want its retry to succeed")
 		}

@@ -17,9 +17,9 @@ const maxSamples = 4000
 
 // A Sample records replication lag and leader availability at one point in time.
 type Sample struct {
-	At     int64       `json:"at"` // nanoseconds since recording began
-	Lags   []relay.Lag `json:"lags"`
-	Silent []string    `json:"silent,omitempty"` // Regions with no responsive Raft leader
+	At         int64       `json:"at"` // nanoseconds since recording began
+	Lags       []relay.Lag `json:"lags"`
+	Leaderless []string    `json:"silent,omitempty"` // Regions with no responsive Raft leader
 }
 
 // sampleLag periodically samples replication lag and leader availability until ctx is done.
@@ -28,11 +28,11 @@ func (r *run) sampleLag(ctx context.Context) {
 	keepEvery := 1
 	for n := 0; ctx.Err() == nil; n++ {
 		s := Sample{At: r.rec.Now()}
-		s.Lags, s.Silent = r.c.Client().Lag(ctx)
+		s.Lags, s.Leaderless = r.c.Client().Lag(ctx)
 		if ctx.Err() != nil {
 			break
 		}
-		r.replication.Observe(s.At, s.Lags, s.Silent)
+		r.replication.Observe(s.At, s.Lags, s.Leaderless)
 		if n%keepEvery == 0 {
 			samples = append(samples, s)
 		}
@@ -53,7 +53,7 @@ func longestLeaderless(samples []Sample) map[string]time.Duration {
 	longest, since := map[string]time.Duration{}, map[string]int64{}
 	for _, s := range samples {
 		now := map[string]bool{}
-		for _, r := range s.Silent {
+		for _, r := range s.Leaderless {
 			now[r] = true
 			if _, ok := since[r]; !ok {
 				since[r] = s.At

@@ -40,17 +40,17 @@ type shreddingChecker struct {
 // regionShredding is the state of the checker for one Region.
 type regionShredding struct {
 	name      string
-	life      uint64                  // in which the log was read
+	life      uint64                  // the Region's recovery epoch when the log was read
 	next      uint64                  // the next log record to read
 	leaves    map[materialID][]uint64 // the wrapping keys of material that is not destroyed
 	destroyed []destroyedMaterial
-	sightings []sighting
+	exposures []exposure
 }
 
 // startOver forgets the log, of which a recovery has discarded a part. The new life's key ring can use the same
 // leaves for other material.
 func (r *regionShredding) startOver(life uint64) {
-	*r = regionShredding{name: r.name, life: life, next: 1, leaves: map[materialID][]uint64{}, sightings: r.sightings}
+	*r = regionShredding{name: r.name, life: life, next: 1, leaves: map[materialID][]uint64{}, exposures: r.exposures}
 }
 
 type materialID struct {
@@ -65,8 +65,8 @@ type destroyedMaterial struct {
 	seq    uint64 // of the event's log record
 }
 
-// A sighting is a key ring that could unwrap destroyed material.
-type sighting struct {
+// An exposure is a key ring that could unwrap destroyed material.
+type exposure struct {
 	destroyedMaterial
 	node string
 	at   int64 // nanoseconds since recording began
@@ -88,11 +88,11 @@ func (s *shreddingChecker) follow(ctx context.Context) {
 	var wg sync.WaitGroup
 	for _, r := range s.regions {
 		wg.Go(func() {
-			for turn := 0; ctx.Err() == nil; turn++ {
+			for round := 0; ctx.Err() == nil; round++ {
 				nodes := s.nodesOf(r)
 				known := len(r.destroyed)
 				limit, cancel := context.WithTimeout(ctx, shreddingReadTimeout)
-				_ = s.readLog(limit, r, nodes[turn%len(nodes)].Name) // the next node continues where this one failed
+				_ = s.readLog(limit, r, nodes[round%len(nodes)].Name) // the next node continues where this one failed
 				cancel()
 				s.nodesOf(r) // drops what was read across a recovery
 				if len(r.destroyed) > known {
@@ -187,7 +187,7 @@ func (s *shreddingChecker) openRings(r *regionShredding, materials []destroyedMa
 			return slices.ContainsFunc(m.leaves, ring.HasLeaf)
 		})
 		if i >= 0 {
-			r.sightings = append(r.sightings, sighting{materials[i], n.Name, at})
+			r.exposures = append(r.exposures, exposure{materials[i], n.Name, at})
 		}
 	}
 	return unopened
@@ -220,8 +220,8 @@ func (s *shreddingChecker) verdict(ctx context.Context) clients.Verdict {
 		for _, name := range unopened {
 			v.Notes = append(v.Notes, "unjudged: the key ring of "+name+" is locked, damaged or on another machine")
 		}
-		if v.Violation == "" && len(r.sightings) > 0 {
-			v.Violation = r.sightings[0].String()
+		if v.Violation == "" && len(r.exposures) > 0 {
+			v.Violation = r.exposures[0].String()
 		}
 	}
 	if v.Checked == 0 && v.Notes == nil {
@@ -230,8 +230,8 @@ func (s *shreddingChecker) verdict(ctx context.Context) clients.Verdict {
 	return v
 }
 
-// String describes the sighting as a violation.
-func (s sighting) String() string {
+// String describes the exposure as a violation.
+func (s exposure) String() string {
 	return fmt.Sprintf(
 		"at %.3f s, the stored key ring of %s could unwrap material %.8s of key %s, "+
 			"although log record %d has its KeyMaterialDestroyed event",

@@ -73,7 +73,7 @@ type keyPool struct {
 func newKeyPool(regions []string) *keyPool {
 	p := &keyPool{regions: map[string]map[Class][]*slot{}, shared: map[Class][]*slot{}}
 	for _, name := range regions {
-		p.regions[name] = map[Class][]*slot{Local: newSlots(Local), Doomed: newSlots(Doomed)}
+		p.regions[name] = map[Class][]*slot{SingleRegion: newSlots(SingleRegion), Deletable: newSlots(Deletable)}
 	}
 	for _, class := range classes {
 		if class.multiRegion() {
@@ -81,7 +81,7 @@ func newKeyPool(regions []string) *keyPool {
 		}
 	}
 	for i := range permanentKeys {
-		p.shared[Mobile][i].permanent = true
+		p.shared[MovingPrimary][i].permanent = true
 	}
 	return p
 }

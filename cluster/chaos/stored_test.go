@@ -52,8 +52,8 @@ func TestAuditAndShreddingPass(t *testing.T) {
 	sizetest.Slow(t)
 	t.Parallel()
 	verdicts := deleteMaterial(t, bubbletest.Options{}, "0s kill us-east-1/1 for 1s\n3s replace us-east-1/2")
-	for _, judge := range []string{"audit", "shredding"} {
-		if v := verdicts[judge]; v.Word() != "ok" {
+	for _, checker := range []string{"audit", "shredding"} {
+		if v := verdicts[checker]; v.Result() != "ok" {
 			t.Error(v)
 		}
 	}
@@ -89,11 +89,11 @@ func TestAuditAndShreddingFindDefects(t *testing.T) {
 		return clients.Verdict{}
 	}
 	verdicts := deleteMaterial(t, bubbletest.Options{Change: keepOldRing}, "", dropRecords)
-	for judge, want := range map[string]string{
+	for checker, want := range map[string]string{
 		"audit":     `^us-east-1/1 responded to DeleteImportedKeyMaterial `,
 		"shredding": `^at [0-5]\.\d+ s, the stored key ring of us-east-1/2 could unwrap `, // during the load
 	} {
-		if v := verdicts[judge]; !regexp.MustCompile(want).MatchString(v.Violation) {
+		if v := verdicts[checker]; !regexp.MustCompile(want).MatchString(v.Violation) {
 			t.Errorf("got %s, want %s", v, want)
 		}
 	}

@@ -20,10 +20,10 @@ import (
 // or another account. The tour is a fixed list of requests that follows the load, and takes as long as it needs. It
 // only sends them, and the usual checkers judge the responses.
 
-// touristPrefix starts the names of the tour's clients.
-const touristPrefix = "tourist "
+// tourClientPrefix starts the names of the tour's clients.
+const tourClientPrefix = "tourist "
 
-// A tourist polls a key whose state is changing, as during a move of its primary, for up to finalReadTimeout.
+// A tour client polls a key whose state is changing, as during a move of its primary, for up to finalReadTimeout.
 const tourPollInterval = 20 * time.Millisecond
 
 // A role is the place of a key among the Regions.
@@ -45,8 +45,8 @@ const (
 	pendingReplicaDeletion = "PendingReplicaDeletion"
 )
 
-// A tourist takes one new key through its states, and sends it the operations for its kind in each.
-type tourist struct {
+// A tourClient takes one new key through its states, and sends it the operations for its kind in each.
+type tourClient struct {
 	*finalClient // home is the Region in which the key has its role
 	spec         requestgen.Spec
 	role         role
@@ -59,19 +59,19 @@ type tourist struct {
 	others []*requestgen.Key // an enabled key of each account, for ReEncrypt
 }
 
-// tour sends the tour to the healed cluster, with a tourist for each kind of key and role.
+// tour sends the tour to the healed cluster, with a tour client for each kind of key and role.
 func (r *run) tour(ctx context.Context) {
 	began := r.rec.Now()
 	regions := r.c.File.Names()
 	random := newRand(r.Seed, streamTour)
-	tourists := map[*finalClient]*tourist{}
+	tourists := map[*finalClient]*tourClient{}
 	var all []*finalClient
 	for _, kind := range requestgen.Kinds {
 		for _, role := range rolesOf(kind, len(regions)) {
 			n := len(all)
 			const defaultConsistency = "" // so that the nodes' caches and leases serve the reads
-			name := fmt.Sprint(touristPrefix, n+1)
-			t := &tourist{
+			name := fmt.Sprint(tourClientPrefix, n+1)
+			t := &tourClient{
 				finalClient: r.newFinalClient(name, defaultConsistency, regions[n%len(regions)]),
 				spec:        requestgen.Spec{Kind: kind, MultiRegion: role != singleRegionRole},
 				role:        role,
@@ -89,7 +89,7 @@ func (r *run) tour(ctx context.Context) {
 			all = append(all, t.finalClient)
 		}
 	}
-	r.concurrently(all, func(c *finalClient) { tourists[c].travel(ctx) })
+	r.concurrently(all, func(c *finalClient) { tourists[c].visitStates(ctx) })
 
 	for _, c := range all {
 		r.report.tourUnserved = r.report.tourUnserved || c.unserved != nil
@@ -110,8 +110,8 @@ func rolesOf(kind requestgen.Kind, regions int) []role {
 	return []role{singleRegionRole, primaryRole, replicaRole}
 }
 
-// class returns the class of the load whose final reads suit the tourist's multi-Region key.
-func (t *tourist) class() Class {
+// class returns the class of the load whose final reads suit the tour client's multi-Region key.
+func (t *tourClient) class() Class {
 	return classes[slices.IndexFunc(classes, func(c Class) bool { return c.multiRegion() && c.kind() == t.spec.Kind })]
 }
 
@@ -131,16 +131,16 @@ func tourOperations(matches func(name string) bool) (on, off []*kmsapi.Operation
 	return on, off
 }
 
-func (t *tourist) travel(ctx context.Context) {
+func (t *tourClient) visitStates(ctx context.Context) {
 	if !t.createKeys(ctx) {
 		return
 	}
 	on, off := tourOperations(t.spec.Kind.Suits)
 	all := slices.Concat(on, off)
-	const owner, guest = false, true
+	const owner, crossAccount = false, true
 
 	t.enter(ctx, enabled)
-	t.sendAll(ctx, all, guest) // before a grant lets it in
+	t.sendAll(ctx, all, crossAccount) // before a grant lets it in
 	unusable := []string{pendingDeletion, disabled}
 	if t.spec.Kind == requestgen.Imported {
 		unusable = append(unusable, pendingImport)
@@ -156,7 +156,7 @@ func (t *tourist) travel(ctx context.Context) {
 		t.sendAll(ctx, operations, owner)
 		if t.spec.Kind == requestgen.Symmetric { // it has got all the settings
 			t.readEverywhere(ctx)
-			t.sendAll(ctx, operations, guest)
+			t.sendAll(ctx, operations, crossAccount)
 		}
 	}
 
@@ -169,7 +169,7 @@ func (t *tourist) travel(ctx context.Context) {
 }
 
 // createKeys reports whether the keys exist.
-func (t *tourist) createKeys(ctx context.Context) bool {
+func (t *tourClient) createKeys(ctx context.Context) bool {
 	replicas := t.regions
 	if t.role == lonePrimaryRole {
 		replicas = nil
@@ -177,7 +177,7 @@ func (t *tourist) createKeys(ctx context.Context) bool {
 	t.key = t.generator.Create(ctx, t.spec, requestgen.Step{Region: t.primary(), Text: t.name}, replicas...)
 	if t.spec.Kind == requestgen.Symmetric {
 		for _, account := range t.generator.Accounts {
-			key := t.generator.Create(ctx, requestgen.Spec{Account: account}, requestgen.Step{Region: t.home})
+			key := t.generator.Create(ctx, requestgen.Spec{Account: account}, requestgen.Step{Region: t.region})
 			t.others = append(t.others, key)
 		}
 	}
@@ -192,19 +192,19 @@ func (t *tourist) createKeys(ctx context.Context) bool {
 }
 
 // primary returns the Region in which the key's primary belongs.
-func (t *tourist) primary() string {
+func (t *tourClient) primary() string {
 	if t.role == replicaRole {
 		return t.other
 	}
-	return t.home
+	return t.region
 }
 
 // step returns a step for the key in the home Region.
-func (t *tourist) step(operation string) requestgen.Step {
+func (t *tourClient) step(operation string) requestgen.Step {
 	seed := t.random.Uint64()
 	return requestgen.Step{
 		Operation: operation,
-		Region:    t.home,
+		Region:    t.region,
 		Other:     t.other,
 		Alias:     "alias/" + strings.ReplaceAll(t.name, " ", "-"),
 		Text:      fmt.Sprintf("%s step %x", t.name, seed),
@@ -213,17 +213,18 @@ func (t *tourist) step(operation string) requestgen.Step {
 	}
 }
 
-// sendAll sends the operations as the key's owner or its guest. The owner of an enabled key sends all their variants.
-func (t *tourist) sendAll(ctx context.Context, operations []*kmsapi.Operation, asGuest bool) {
+// sendAll sends the operations as the key's owner or the other account. The owner of an enabled key sends all their
+// variants.
+func (t *tourClient) sendAll(ctx context.Context, operations []*kmsapi.Operation, crossAccount bool) {
 	for _, op := range operations {
 		for _, variant := range requestgen.Variants(op) {
 			findsKey := variant == 0 || variant == requestgen.NamedKey // in a way of its own, which has its own checks
-			if !findsKey && (asGuest || t.state != enabled) {
+			if !findsKey && (crossAccount || t.state != enabled) {
 				continue
 			}
 			t.supply(ctx, op.Name)
 			step := t.step(op.Name)
-			step.Guest = asGuest
+			step.Guest = crossAccount
 			step.Variant = variant
 			t.do(ctx, step)
 		}
@@ -235,7 +236,7 @@ func (t *tourist) sendAll(ctx context.Context, operations []*kmsapi.Operation, a
 
 // reEncryptAcross sends ReEncrypt between the key and others. With one key at both ends, the check of either end would
 // hide that the other is missing.
-func (t *tourist) reEncryptAcross(ctx context.Context) {
+func (t *tourClient) reEncryptAcross(ctx context.Context) {
 	for _, other := range t.others {
 		from, to := t.step("ReEncrypt"), t.step("ReEncrypt")
 		from.Guest = other.Account != t.key.Account
@@ -247,7 +248,7 @@ func (t *tourist) reEncryptAcross(ctx context.Context) {
 }
 
 // supply gets what an operation needs, such as a ciphertext or a grant. Only an enabled key gives that.
-func (t *tourist) supply(ctx context.Context, operation string) {
+func (t *tourClient) supply(ctx context.Context, operation string) {
 	producer := t.key.Prerequisite(operation)
 	if producer == "" {
 		return
@@ -259,15 +260,15 @@ func (t *tourist) supply(ctx context.Context, operation string) {
 }
 
 // do sends a step, and undoes any change of the key's state or role.
-func (t *tourist) do(ctx context.Context, step requestgen.Step) {
+func (t *tourClient) do(ctx context.Context, step requestgen.Step) {
 	response := t.generator.Do(ctx, t.key, step)
 	if response.OK && isWrite(step.Operation) {
 		t.enter(ctx, t.state)
 	}
 }
 
-// enter brings the key to its role and to a state. If it cannot, the tourist gives up.
-func (t *tourist) enter(ctx context.Context, state string) {
+// enter brings the key to its role and to a state. If it cannot, the tour client gives up.
+func (t *tourClient) enter(ctx context.Context, state string) {
 	t.state = state
 	const maxWrites = 8 // twice what the longest way takes; more would only repeat a write that has no effect
 	deadline := time.Now().Add(finalReadTimeout)
@@ -290,17 +291,17 @@ func (t *tourist) enter(ctx context.Context, state string) {
 
 // nextStep returns the write that brings the key closer to its role and to t.state, given its current state and
 // primary. The step is empty if the key is changing by itself.
-func (t *tourist) nextStep(current, primary string) (next requestgen.Step, arrived bool) {
-	isDoomed := current == pendingDeletion || current == pendingReplicaDeletion
+func (t *tourClient) nextStep(current, primary string) (next requestgen.Step, arrived bool) {
+	isDeletable := current == pendingDeletion || current == pendingReplicaDeletion
 	switch {
 	case current == enabled && primary != "" && primary != t.primary():
 		next = t.step("UpdatePrimaryRegion")
 		next.Region = primary
 		next.Other = t.primary()
 		return next, false
-	case current == t.state, isDoomed && t.state == pendingDeletion:
+	case current == t.state, isDeletable && t.state == pendingDeletion:
 		return next, true
-	case isDoomed:
+	case isDeletable:
 		return t.step("CancelKeyDeletion"), false
 	case current == pendingImport:
 		return t.step("ImportKeyMaterial"), false
@@ -315,16 +316,16 @@ func (t *tourist) nextStep(current, primary string) (next requestgen.Step, arriv
 	}[t.state]), false
 }
 
-// giveUp ends the tourist's requests, and so makes the run undecided unless a checker finds the cause.
-func (t *tourist) giveUp(reason string) {
+// giveUp ends the tour client's requests, and so makes the run undecided unless a checker finds the cause.
+func (t *tourClient) giveUp(reason string) {
 	if t.unserved == nil {
-		t.unserved = fmt.Errorf("the tour of all operations is incomplete: in %s, %s %s", t.home, t.name, reason)
+		t.unserved = fmt.Errorf("the tour of all operations is incomplete: in %s, %s %s", t.region, t.name, reason)
 	}
 }
 
-// readEverywhere reads the key's settings in every Region, and uses it there. The guest shows whether a grant
+// readEverywhere reads the key's settings in every Region, and uses it there. The other account shows whether a grant
 // applies.
-func (t *tourist) readEverywhere(ctx context.Context) {
+func (t *tourClient) readEverywhere(ctx context.Context) {
 	for _, region := range t.regions {
 		if !t.readProperties(ctx, region, t.key) {
 			continue
@@ -339,7 +340,7 @@ func (t *tourist) readEverywhere(ctx context.Context) {
 // FoundByTour reports whether a violation concerns a request or a key of the tour, or may have ended it.
 func (r *Report) FoundByTour() bool {
 	var keys []string
-	isTourists := func(e history.Entry) bool { return strings.HasPrefix(e.Client, touristPrefix) }
+	isTourists := func(e history.Entry) bool { return strings.HasPrefix(e.Client, tourClientPrefix) }
 	if r.history != nil {
 		for _, e := range r.history.Entries {
 			if isTourists(e) && e.Operation == "CreateKey" && e.Answer.Key != "" {

@@ -50,9 +50,9 @@ type meeting struct{ operation, role, state string }
 
 // meetingsOf returns what the owners' requests of the tour have met, and which operations other accounts have sent. It
 // takes a key's role and state from its latest DescribeKey.
-func meetingsOf(h *history.History) (met map[meeting]bool, byGuest map[string]bool) {
+func meetingsOf(h *history.History) (met map[meeting]bool, crossAccount map[string]bool) {
 	type place struct{ key, region string }
-	met, byGuest = map[meeting]bool{}, map[string]bool{}
+	met, crossAccount = map[meeting]bool{}, map[string]bool{}
 	latest := map[place]meeting{}
 	owners := map[string]string{} // by key
 	keyOf := map[string]string{}  // by ciphertext
@@ -73,13 +73,13 @@ func meetingsOf(h *history.History) (met map[meeting]bool, byGuest map[string]bo
 			latest[at] = meeting{role: cmp.Or(role, "replica"), state: state}
 		}
 		if e.Account != owners[at.key] {
-			byGuest[e.Operation] = true
+			crossAccount[e.Operation] = true
 		}
 		if e.Account == owners[at.key] || e.Operation == "RetireGrant" { // which only the grantee may send
 			met[meeting{e.Operation, latest[at].role, latest[at].state}] = true
 		}
 	}
-	return met, byGuest
+	return met, crossAccount
 }
 
 func TestTourMeetsEveryStateAndRole(t *testing.T) {
@@ -91,7 +91,7 @@ func TestTourMeetsEveryStateAndRole(t *testing.T) {
 		t.Error("the tour has found something in a run that passed")
 	}
 	h := readRecording(t, o.History)
-	met, byGuest := meetingsOf(h)
+	met, crossAccount := meetingsOf(h)
 
 	withoutKey := []string{"CreateKey", "DeleteAlias", "GenerateRandom", "ListKeys", "ListRetirableGrants", "ListAliases"}
 	for op := range kmsapi.Operations() {
@@ -107,7 +107,7 @@ func TestTourMeetsEveryStateAndRole(t *testing.T) {
 		if slices.Contains(withoutKey, op.Name) {
 			continue
 		}
-		if !byGuest[op.Name] {
+		if !crossAccount[op.Name] {
 			t.Errorf("no other account sent %s", op.Name)
 		}
 		for _, role := range []string{"single-Region key", "primary", "replica"} {

@@ -43,7 +43,7 @@ func TestWritesMeetEachTransition(t *testing.T) {
 			maker := factory.newClient("maker", "", 0, nil)
 			c := familyClient{client: factory.newClient(operation, "", 0, nil), random: random}
 			for range 2 * keys { // half are left alone
-				at := &slot{class: Mobile, account: history.DefaultAccount}
+				at := &slot{class: MovingPrimary, account: history.DefaultAccount}
 				if operation == "ReplicateKey" {
 					at.class = Churn
 				}

@@ -41,7 +41,7 @@ func newRunWithKeys(t *testing.T) *recordedRun {
 	const region = "us-east-1"
 	r := newRecordedRun(t, region)
 	c := r.factory.newClient("maker", "", 0, r.keys)
-	key := c.createKey(t.Context(), newSlots(Local)[0], region, "")
+	key := c.createKey(t.Context(), newSlots(SingleRegion)[0], region, "")
 	for _, at := range r.keys.in(region) {
 		at.setKey(key)
 	}
@@ -72,7 +72,7 @@ func TestFinalReadsMustBeServed(t *testing.T) {
 				r.interceptOperation(operation, test.transport)
 				r.finalReads(t.Context())
 
-				got := r.settled.Undecided
+				got := r.convergence.Undecided
 				if (got == "") != (test.undecided == "") || !strings.Contains(got, test.undecided) {
 					t.Errorf("the run is undecided because of %q, want %q", got, test.undecided)
 				}
@@ -106,8 +106,8 @@ func TestUnservedProbeMakesRunUndecided(t *testing.T) {
 		r.probeReplicas(t.Context())
 
 		want := "DescribeKey of key "
-		if !strings.HasPrefix(r.settled.Undecided, want) {
-			t.Errorf("the run is undecided because of %q, want %q", r.settled.Undecided, want)
+		if !strings.HasPrefix(r.convergence.Undecided, want) {
+			t.Errorf("the run is undecided because of %q, want %q", r.convergence.Undecided, want)
 		}
 	})
 }
@@ -116,12 +116,12 @@ func TestUnservedReadKeepsEarlierReason(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const reason = "some nodes were still not ready"
 		r := newRunWithKeys(t)
-		r.settled.Undecided = reason
+		r.convergence.Undecided = reason
 		r.interceptOperation("DescribeKey", silentTransport{})
 		r.finalReads(t.Context())
 
-		if r.settled.Undecided != reason {
-			t.Errorf("the run is undecided because of %q, want %q", r.settled.Undecided, reason)
+		if r.convergence.Undecided != reason {
+			t.Errorf("the run is undecided because of %q, want %q", r.convergence.Undecided, reason)
 		}
 	})
 }
@@ -131,7 +131,7 @@ func TestFinalReadsDecryptEverywhere(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		regions := []string{"us-east-1", "eu-west-1"}
 		r := newRecordedRun(t, regions...)
-		at := &slot{class: Mobile, account: history.DefaultAccount}
+		at := &slot{class: MovingPrimary, account: history.DefaultAccount}
 		at.setKey(r.factory.newClient("maker", "", 0, r.keys).createKey(t.Context(), at, regions[0], ""))
 		r.keys = &keyPool{planned: []*slot{at}}
 		r.factory.wrap = func(next http.RoundTripper) http.RoundTripper {

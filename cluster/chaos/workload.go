@@ -15,10 +15,10 @@ type Class string
 
 // Key classes in the workload.
 const (
-	Local  Class = "local"  // single-Region keys with state changes, rotation, aliases and grants
-	Doomed Class = "doomed" // single-Region keys that are deleted and replaced
-	Mobile Class = "mobile" // keys replicated to every Region, whose primary moves
-	Churn  Class = "churn"  // multi-Region keys whose replicas are created and deleted
+	SingleRegion  Class = "local"  // keys with state changes, rotation, aliases and grants
+	Deletable     Class = "doomed" // single-Region keys that are deleted and replaced
+	MovingPrimary Class = "mobile" // keys replicated to every Region, whose primary moves
+	Churn         Class = "churn"  // multi-Region keys whose replicas are created and deleted
 
 	Signing  Class = "signing"  // asymmetric keys, replicated to every Region
 	Imported Class = "imported" // keys replicated to every Region, whose material is imported and deleted
@@ -32,9 +32,11 @@ const (
 )
 
 // classes lists the key classes in the order in which their keys are created.
-var classes = []Class{Local, Doomed, Mobile, Churn, Signing, Imported, macKeys, agreementKeys, kemKeys, expiringKeys}
+var classes = []Class{
+	SingleRegion, Deletable, MovingPrimary, Churn, Signing, Imported, macKeys, agreementKeys, kemKeys, expiringKeys,
+}
 
-func (c Class) multiRegion() bool { return c != Local && c != Doomed }
+func (c Class) multiRegion() bool { return c != SingleRegion && c != Deletable }
 
 func (c Class) kind() requestgen.Kind {
 	switch c {
@@ -63,30 +65,30 @@ func accountOf(c Class, slot int) string {
 	return history.DefaultAccount
 }
 
-// Number of keys in each class: per Region for Local and Doomed, and cluster-wide for the others.
+// Number of keys in each class: per Region for SingleRegion and Deletable, and cluster-wide for the others.
 const (
-	localKeys    = 4
-	doomedKeys   = 2
-	mobileKeys   = 5
-	churnKeys    = 3
-	signingKeys  = 2
-	importedKeys = 1
-	aliases      = 5 // per Region and account
+	singleRegionKeys  = 4
+	deletableKeys     = 2
+	movingPrimaryKeys = 5
+	churnKeys         = 3
+	signingKeys       = 2
+	importedKeys      = 1
+	aliases           = 5 // per Region and account
 )
 
 // A Step describes one client request of the workload. Key IDs are not known in advance, so it
 // names its key by group (Class) and index in that group (Slot).
 type Step struct {
-	Operation string        `json:"op"`
-	Class     Class         `json:"class"`
-	Slot      int           `json:"slot"`
-	Region    string        `json:"region"`
-	Other     string        `json:"other,omitempty"` // destination Region for a replica or primary
-	Alias     string        `json:"alias,omitempty"`
-	Text      string        `json:"text"` // unique value for descriptions and plaintexts
-	Pick      int           `json:"pick"` // selects a saved ciphertext or grant, and other parameters
-	Pause     time.Duration `json:"pauseNanos"`
-	Guest     bool          `json:"guest,omitempty"` // the caller is the account that does not own the key
+	Operation    string        `json:"op"`
+	Class        Class         `json:"class"`
+	Slot         int           `json:"slot"`
+	Region       string        `json:"region"`
+	Other        string        `json:"other,omitempty"` // destination Region for a replica or primary
+	Alias        string        `json:"alias,omitempty"`
+	Text         string        `json:"text"` // unique value for descriptions and plaintexts
+	Pick         int           `json:"pick"` // selects a saved ciphertext or grant, and other parameters
+	Pause        time.Duration `json:"pauseNanos"`
+	CrossAccount bool          `json:"guest,omitempty"`
 }
 
 // weighted is an operation on a key class with its relative frequency in the workload.
@@ -97,51 +99,48 @@ type weighted struct {
 	alias  bool
 }
 
-// allowsGuest reports whether the account that does not own the key sends some of these requests. Its access shows
-// which policy and grants a Region applies.
-func (w weighted) allowsGuest() bool {
+// allowsCrossAccount reports whether the account that does not own the key sends some of these requests. Its access
+// shows which policy and grants a Region applies.
+func (w weighted) allowsCrossAccount() bool {
 	switch w.op {
 	case "DescribeKey":
-		return !w.alias && w.class == Local
+		return !w.alias && w.class == SingleRegion
 	case "Encrypt":
-		return !w.alias && (w.class == Local || w.class == Mobile)
+		return !w.alias && (w.class == SingleRegion || w.class == MovingPrimary)
 	}
 	return false
 }
 
 // mix returns the workload's operations. Each row has a relative frequency, a class of keys, an
 // operation, and whether the request names an alias.
-//
-// Local and Doomed keys are single-Region, and Doomed ones get deleted. The others are multi-Region: a
-// Mobile key's primary moves, and a Churn key's replicas are created and deleted.
 func mix() []weighted {
 	return []weighted{
-		{20, Local, "DescribeKey", false},
-		{10, Local, "UpdateKeyDescription", false},
-		{8, Local, "Encrypt", false},
-		{8, Local, "Decrypt", false},
-		{4, Local, "GenerateDataKey", false},
-		{2, Local, "DisableKey", false},
-		{5, Local, "EnableKey", false},
-		{1, Local, "RotateKeyOnDemand", false},
-		{2, Local, "CreateAlias", true},
-		{3, Local, "UpdateAlias", true},
-		{2, Local, "DeleteAlias", true},
-		{5, Local, "DescribeKey", true},
-		{1, Local, "ListAliases", false},
-		{2, Local, "CreateGrant", false},
-		{2, Local, "RevokeGrant", false},
-		{2, Local, "ListGrants", false},
-		{4, Doomed, "DescribeKey", false},
-		{2, Doomed, "ScheduleKeyDeletion", false},
-		{2, Doomed, "CancelKeyDeletion", false},
-		{2, Doomed, "EnableKey", false},
-		{12, Mobile, "DescribeKey", false},
-		{6, Mobile, "UpdateKeyDescription", false},
-		{6, Mobile, "Encrypt", false},
-		{8, Mobile, "Decrypt", false},
-		{1, Mobile, "RotateKeyOnDemand", false},
-		{2, Mobile, "UpdatePrimaryRegion", false},
+		{20, SingleRegion, "DescribeKey", false},
+		{10, SingleRegion, "UpdateKeyDescription", false},
+		{8, SingleRegion, "Encrypt", false},
+		{8, SingleRegion, "Decrypt", false},
+		{4, SingleRegion, "GenerateDataKey", false},
+		{2, SingleRegion, "DisableKey", false},
+		{5, SingleRegion, "EnableKey", false},
+		{1, SingleRegion, "RotateKeyOnDemand", false},
+		{2, SingleRegion, "CreateAlias", true},
+		{3, SingleRegion, "UpdateAlias", true},
+		{2, SingleRegion, "DeleteAlias", true},
+		{5, SingleRegion, "DescribeKey", true},
+		{1, SingleRegion, "ListAliases", false},
+		{2, SingleRegion, "CreateGrant", false},
+		{2, SingleRegion, "RevokeGrant", false},
+		{2, SingleRegion, "ListGrants", false},
+		{4, Deletable, "DescribeKey", false},
+		{2, Deletable, "ScheduleKeyDeletion", false},
+		{2, Deletable, "CancelKeyDeletion", false},
+		{2, Deletable, "EnableKey", false},
+		{12, MovingPrimary, "DescribeKey", false},
+		{6, MovingPrimary, "UpdateKeyDescription", false},
+		{6, MovingPrimary, "Encrypt", false},
+		{8, MovingPrimary, "Decrypt", false},
+		{1, MovingPrimary, "RotateKeyOnDemand", false},
+		{2, MovingPrimary, "UpdatePrimaryRegion", false},
 		{3, Churn, "DescribeKey", false},
 		{2, Churn, "ReplicateKey", false},
 		{2, Churn, "ScheduleKeyDeletion", false},
@@ -150,27 +149,27 @@ func mix() []weighted {
 		{1, Churn, "TagResource", false},
 		{2, Churn, "ListResourceTags", false},
 
-		{2, Local, "Encrypt", true},
-		{2, Local, "TagResource", false},
-		{1, Local, "UntagResource", false},
-		{3, Local, "ListResourceTags", false},
-		{3, Local, "PutKeyPolicy", false},
-		{2, Local, "GetKeyPolicy", false},
-		{1, Local, "EnableKeyRotation", false},
-		{1, Local, "DisableKeyRotation", false},
-		{2, Local, "GetKeyRotationStatus", false},
+		{2, SingleRegion, "Encrypt", true},
+		{2, SingleRegion, "TagResource", false},
+		{1, SingleRegion, "UntagResource", false},
+		{3, SingleRegion, "ListResourceTags", false},
+		{3, SingleRegion, "PutKeyPolicy", false},
+		{2, SingleRegion, "GetKeyPolicy", false},
+		{1, SingleRegion, "EnableKeyRotation", false},
+		{1, SingleRegion, "DisableKeyRotation", false},
+		{2, SingleRegion, "GetKeyRotationStatus", false},
 
-		{2, Mobile, "DisableKey", false},
-		{5, Mobile, "EnableKey", false},
-		{3, Mobile, "TagResource", false},
-		{1, Mobile, "UntagResource", false},
-		{6, Mobile, "ListResourceTags", false},
-		{1, Mobile, "PutKeyPolicy", false},
-		{2, Mobile, "GetKeyPolicy", false},
-		{1, Mobile, "EnableKeyRotation", false},
-		{1, Mobile, "DisableKeyRotation", false},
-		{3, Mobile, "GetKeyRotationStatus", false},
-		{1, Mobile, "ListKeyRotations", false},
+		{2, MovingPrimary, "DisableKey", false},
+		{5, MovingPrimary, "EnableKey", false},
+		{3, MovingPrimary, "TagResource", false},
+		{1, MovingPrimary, "UntagResource", false},
+		{6, MovingPrimary, "ListResourceTags", false},
+		{1, MovingPrimary, "PutKeyPolicy", false},
+		{2, MovingPrimary, "GetKeyPolicy", false},
+		{1, MovingPrimary, "EnableKeyRotation", false},
+		{1, MovingPrimary, "DisableKeyRotation", false},
+		{3, MovingPrimary, "GetKeyRotationStatus", false},
+		{1, MovingPrimary, "ListKeyRotations", false},
 
 		{3, Signing, "Sign", false},
 		{3, Signing, "Verify", false},
@@ -183,16 +182,16 @@ func mix() []weighted {
 		{2, Imported, "Decrypt", false},
 		{1, Imported, "DescribeKey", false},
 
-		{1, Local, "RetireGrant", false},
-		{1, Local, "ListRetirableGrants", false},
-		{1, Local, "ListKeys", false},
-		{1, Local, "ListKeyPolicies", false},
-		{1, Local, "GetKeyLastUsage", false},
-		{1, Local, "GenerateRandom", false},
-		{1, Local, "GenerateDataKeyPair", false},
-		{1, Local, "GenerateDataKeyPairWithoutPlaintext", false},
-		{1, Mobile, "GenerateDataKeyWithoutPlaintext", false},
-		{2, Mobile, "ReEncrypt", false},
+		{1, SingleRegion, "RetireGrant", false},
+		{1, SingleRegion, "ListRetirableGrants", false},
+		{1, SingleRegion, "ListKeys", false},
+		{1, SingleRegion, "ListKeyPolicies", false},
+		{1, SingleRegion, "GetKeyLastUsage", false},
+		{1, SingleRegion, "GenerateRandom", false},
+		{1, SingleRegion, "GenerateDataKeyPair", false},
+		{1, SingleRegion, "GenerateDataKeyPairWithoutPlaintext", false},
+		{1, MovingPrimary, "GenerateDataKeyWithoutPlaintext", false},
+		{2, MovingPrimary, "ReEncrypt", false},
 		{1, macKeys, "GenerateMac", false},
 		{1, macKeys, "VerifyMac", false},
 		{1, agreementKeys, "GetPublicKey", false},
@@ -200,22 +199,22 @@ func mix() []weighted {
 		{1, kemKeys, "Encapsulate", false},
 		{1, kemKeys, "Decapsulate", false},
 
-		{1, Local, "GenerateDataKeyWithoutPlaintext", false},
-		{1, Local, "ReEncrypt", false},
-		{1, Local, "ListKeyRotations", false},
-		{1, Mobile, "GenerateDataKey", false},
-		{1, Mobile, "GenerateDataKeyPair", false},
-		{1, Mobile, "GenerateDataKeyPairWithoutPlaintext", false},
-		{1, Mobile, "ListKeyPolicies", false},
-		{1, Mobile, "GetKeyLastUsage", false},
+		{1, SingleRegion, "GenerateDataKeyWithoutPlaintext", false},
+		{1, SingleRegion, "ReEncrypt", false},
+		{1, SingleRegion, "ListKeyRotations", false},
+		{1, MovingPrimary, "GenerateDataKey", false},
+		{1, MovingPrimary, "GenerateDataKeyPair", false},
+		{1, MovingPrimary, "GenerateDataKeyPairWithoutPlaintext", false},
+		{1, MovingPrimary, "ListKeyPolicies", false},
+		{1, MovingPrimary, "GetKeyLastUsage", false},
 
-		{1, Mobile, "CreateAlias", true},
-		{1, Mobile, "UpdateAlias", true},
-		{1, Mobile, "ListAliases", false},
-		{2, Mobile, "CreateGrant", false},
-		{1, Mobile, "RevokeGrant", false},
-		{1, Mobile, "RetireGrant", false},
-		{2, Mobile, "ListGrants", false},
+		{1, MovingPrimary, "CreateAlias", true},
+		{1, MovingPrimary, "UpdateAlias", true},
+		{1, MovingPrimary, "ListAliases", false},
+		{2, MovingPrimary, "CreateGrant", false},
+		{1, MovingPrimary, "RevokeGrant", false},
+		{1, MovingPrimary, "RetireGrant", false},
+		{2, MovingPrimary, "ListGrants", false},
 
 		{1, Churn, "UpdateAlias", true},
 		{1, Churn, "ListAliases", false},
@@ -237,9 +236,9 @@ type Script struct {
 	pace   time.Duration
 	n      int
 
-	home       int  // index, modulo their number, of the only Region that the client calls; or anyRegion
-	firstKeys  bool // use only the first key of each class
-	guestEvery int  // one in this many eligible requests comes from the other account; 0 means none
+	onlyRegion        int  // index, modulo their number, of the only Region that the client calls; or anyRegion
+	firstKeys         bool // use only the first key of each class
+	crossAccountEvery int  // one in this many eligible requests comes from the other account; 0 means none
 }
 
 const anyRegion = -1
@@ -249,10 +248,10 @@ const anyRegion = -1
 // load while other clients block on an unavailable one.
 func newScript(seed uint64, client int, s Shape, pace time.Duration) *Script {
 	c := &Script{r: newRand(seed, streamClients+client), client: client, shape: s, pace: pace}
-	c.guestEvery = 4
-	c.home = anyRegion
+	c.crossAccountEvery = 4
+	c.onlyRegion = anyRegion
 	if client%2 == 0 {
-		c.home = client / 2
+		c.onlyRegion = client / 2
 	}
 	c.setMix(mix())
 	return c
@@ -270,8 +269,8 @@ func (c *Script) setMix(mix []weighted) {
 func (c *Script) Next() Step {
 	w := c.pickOperation()
 	regions := c.r.Perm(len(c.shape.Regions))
-	if c.home != anyRegion {
-		home := slices.Index(regions, c.home%len(regions))
+	if c.onlyRegion != anyRegion {
+		home := slices.Index(regions, c.onlyRegion%len(regions))
 		regions[0], regions[home] = regions[home], regions[0]
 	}
 	c.n++
@@ -281,12 +280,12 @@ func (c *Script) Next() Step {
 		Text:  fmt.Sprintf("client %d step %d", c.client+1, c.n),
 		Pause: time.Duration(c.r.Float64() * 2 * float64(c.pace)),
 	}
-	s.Guest = w.allowsGuest() && c.guestEvery > 0 && s.Pick%c.guestEvery == 0
+	s.CrossAccount = w.allowsCrossAccount() && c.crossAccountEvery > 0 && s.Pick%c.crossAccountEvery == 0
 	if c.firstKeys {
 		s.Slot = 0
 	}
-	if w.class == Mobile && (w.op == "DisableKey" || w.op == "EnableKey") { // spare the Decrypt probes' keys
-		s.Slot = permanentKeys + s.Slot%(mobileKeys-permanentKeys)
+	if w.class == MovingPrimary && (w.op == "DisableKey" || w.op == "EnableKey") { // spare the Decrypt probes' keys
+		s.Slot = permanentKeys + s.Slot%(movingPrimaryKeys-permanentKeys)
 	}
 	if len(regions) > 1 {
 		s.Other = c.shape.Regions[regions[1]]
@@ -312,12 +311,12 @@ func (c *Script) pickOperation() weighted {
 // cluster-wide.
 func slotsOf(c Class) int {
 	switch c {
-	case Local:
-		return localKeys
-	case Doomed:
-		return doomedKeys
-	case Mobile:
-		return mobileKeys
+	case SingleRegion:
+		return singleRegionKeys
+	case Deletable:
+		return deletableKeys
+	case MovingPrimary:
+		return movingPrimaryKeys
 	case Signing:
 		return signingKeys
 	case Imported:

@@ -54,18 +54,20 @@ func NewRecordingPath() (string, error) {
 	return filepath.Join(dir, "run.jsonl"), err
 }
 
-// A Drawer returns the text that shows a key's events, or why they cannot be read.
-type Drawer func(ctx context.Context, c *client.Client, key string) string
+// An EventRenderer returns the text that shows a key's events, or why they cannot be read.
+type EventRenderer func(ctx context.Context, c *client.Client, key string) string
 
 // Collect saves what only the cluster has: its processes' logs, and the events of the violated keys.
-func Collect(ctx context.Context, c *client.Client, recording string, verdicts []clients.Verdict, draw Drawer) *Files {
+func Collect(
+	ctx context.Context, c *client.Client, recording string, verdicts []clients.Verdict, render EventRenderer,
+) *Files {
 	e := &Files{Recording: recording}
 	if current, err := client.Open(string(c.Dir), func(string, ...any) {}); err == nil { // nodes may have been replaced
 		current.Network = c.Network
 		c = current
 	}
 	e.SaveLogs(c)
-	e.saveEvents(context.WithoutCancel(ctx), c, violatedKeys(verdicts), draw)
+	e.saveEvents(context.WithoutCancel(ctx), c, violatedKeys(verdicts), render)
 	e.Saved = append(e.Saved, report.Fact{Name: "recording", Value: recording})
 	return e
 }
@@ -83,7 +85,7 @@ func (e *Files) SaveLogs(c *client.Client) {
 }
 
 // saveEvents writes what `meridian events --key` shows for each key, which includes no key material.
-func (e *Files) saveEvents(ctx context.Context, c *client.Client, keys []string, draw Drawer) {
+func (e *Files) saveEvents(ctx context.Context, c *client.Client, keys []string, render EventRenderer) {
 	if len(keys) == 0 {
 		return
 	}
@@ -93,7 +95,7 @@ func (e *Files) saveEvents(ctx context.Context, c *client.Client, keys []string,
 	var all strings.Builder
 	for _, key := range keys {
 		title := "Events of key " + escape.Line(key)
-		diagram := draw(ctx, c, key)
+		diagram := render(ctx, c, key)
 		fmt.Fprintf(&all, "%s\n\n%s\n", title, diagram)
 
 		if lines := strings.SplitAfter(diagram, "\n"); len(lines) > maxReportedEvents {

@@ -9,8 +9,8 @@ import (
 
 // This file generates grants and key policies.
 
-// guest returns the account that does not own the key.
-func (b *builder) guest() string {
+// otherAccount returns the account that does not own the key.
+func (b *builder) otherAccount() string {
 	if b.key.Account == b.g.Accounts[0] {
 		return b.g.Accounts[1]
 	}
@@ -21,12 +21,12 @@ func (b *builder) principal(account, name string) string {
 	return fmt.Sprintf("arn:%s:iam::%s:%s", arn.PartitionOf(b.Region), account, name)
 }
 
-// grantee returns the guest's root user, or sometimes another kind of principal.
+// grantee returns the other account's root user, or sometimes another kind of principal.
 func (b *builder) grantee() string {
 	if b.unusual(0.66) {
-		return oneOf(b, b.guest(), b.principal(b.guest(), "role/app"), b.principal(b.key.Account, "root"))
+		return oneOf(b, b.otherAccount(), b.principal(b.otherAccount(), "role/app"), b.principal(b.key.Account, "root"))
 	}
-	return b.principal(b.guest(), "root")
+	return b.principal(b.otherAccount(), "root")
 }
 
 // retiringAccount returns the account that may retire a grant, or that tries to.
@@ -34,7 +34,7 @@ func (b *builder) retiringAccount() string {
 	if b.unusual(0.6) {
 		return b.key.Account
 	}
-	return b.guest()
+	return b.otherAccount()
 }
 
 func (b *builder) addGrant() {
@@ -61,18 +61,18 @@ func (b *builder) addRetirement() {
 }
 
 // policy returns a key policy whose first statement allows the key's account everything and has the step's text as its
-// ID. The usual policy then allows the guest's operations, denies them, or leaves them to grants. An unusual one may
-// allow the guest everything, and denies everyone an operation, sometimes on a condition.
+// ID. The usual policy then allows the other account's operations, denies them, or leaves them to grants. An unusual
+// one may allow the other account everything, and denies everyone an operation, sometimes on a condition.
 func (b *builder) policy() string {
 	statement := func(sid, effect, principal, action, condition string) string {
 		const format = `{"Sid":%q,"Effect":%q,"Principal":%s,"Action":%s,"Resource":"*"%s}`
 		return fmt.Sprintf(format, sid, effect, principal, action, condition)
 	}
 	sid := strings.ReplaceAll(b.step.Text, " ", "")
-	owner, guest := b.principal(b.key.Account, "root"), b.principal(b.guest(), "root")
+	owner, other := b.principal(b.key.Account, "root"), b.principal(b.otherAccount(), "root")
 	var statements []string
 	if b.unusual(0.8) {
-		allowed := fmt.Sprintf(`{"AWS":[%q,%q]}`, owner, oneOf(b, owner, guest, b.guest()))
+		allowed := fmt.Sprintf(`{"AWS":[%q,%q]}`, owner, oneOf(b, owner, other, b.otherAccount()))
 		denied := oneOf(b, "Sign", "Sign", "Encrypt", "DescribeKey", "UpdatePrimaryRegion", "reencrypt*", "De?rypt")
 		condition := oneOf(b, "", "", "", `,"Condition":{"StringEquals":{"kms:EncryptionContext:a":"b"}}`)
 		statements = []string{
@@ -83,7 +83,7 @@ func (b *builder) policy() string {
 		statements = []string{statement(sid, "Allow", `{"AWS":"`+owner+`"}`, `"kms:*"`, "")}
 		if effect := oneOf(b, "Allow", "Deny", ""); effect != "" && !b.g.Steady {
 			const actions = `["kms:DescribeKey","kms:Encrypt"]`
-			statements = append(statements, statement("guest", effect, `{"AWS":"`+guest+`"}`, actions, ""))
+			statements = append(statements, statement("guest", effect, `{"AWS":"`+other+`"}`, actions, ""))
 		}
 	}
 	switch b.step.Variant {

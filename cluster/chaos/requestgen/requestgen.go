@@ -40,8 +40,8 @@ func (r Response) Text(path string) string {
 // A Generator turns steps into requests. It is safe for concurrent use if Send is.
 type Generator struct {
 	Send func(context.Context, Request) Response
-	// Accounts own the keys. The account that does not own a key is its guest, whom grants and key policies allow and
-	// deny a few operations.
+	// Accounts own the keys. A key's "other account" is the one that does not own it. Grants and key policies
+	// allow and deny it a few operations.
 	Accounts [2]string
 	// Unusual adds rare parameters and mistakes, such as a key's ARN in the wrong Region or a made-up ciphertext.
 	// Many requests then fail, which tests a checker's model but leaves fewer writes for a fault to lose.
@@ -51,7 +51,7 @@ type Generator struct {
 	// Unpaged leaves out the page size, so that a short list is one response.
 	Unpaged bool
 	// Steady leaves out the choices that make a step miss what an earlier one has set up. All steps use one tag key,
-	// every grant is for the guest and is removed only once, and no policy mentions the guest.
+	// every grant is for the other account and is removed only once, and no policy mentions the other account.
 	Steady bool
 	// ChangeLists asks for short pages, and creates or deletes an item between two of them.
 	ChangeLists bool
@@ -70,7 +70,7 @@ type Step struct {
 	Other     string // the Region of a new replica or primary
 	Alias     string // the alias to change, or to name the key by
 	ByAlias   bool   // name the key by Alias, if the operation allows that
-	Guest     bool   // the caller is the key's guest
+	Guest     bool   // the caller does not own the key
 	Text      string // for descriptions, tag values and statement IDs; letters, digits and spaces
 	Plaintext []byte // for Encrypt
 	To        *Key   // the destination of ReEncrypt; if nil, the key itself

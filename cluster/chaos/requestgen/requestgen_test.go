@@ -19,8 +19,8 @@ import (
 // These tests examine the requests alone. TestEveryOperationSucceeds in package chaos sends them to a real server.
 
 const (
-	owner, guest = "111111111111", "222222222222"
-	east, west   = "us-east-1", "eu-west-1"
+	owner, otherAccount = "111111111111", "222222222222"
+	east, west          = "us-east-1", "eu-west-1"
 )
 
 // A stub notes requests, and responds to each with the same output.
@@ -44,7 +44,7 @@ func newStub(t *testing.T) *stub {
 		"PublicKey":         base64.StdEncoding.EncodeToString(public),
 		"ParametersValidTo": 1e6 + day.Seconds(),
 	}}
-	s.Accounts = [2]string{owner, guest}
+	s.Accounts = [2]string{owner, otherAccount}
 	s.Send = func(_ context.Context, r Request) Response {
 		s.requests = append(s.requests, r)
 		return Response{OK: true, Output: s.output}

@@ -23,9 +23,9 @@ const (
 	longestFault = 8 * time.Second // unless it endures
 )
 
-// enduring lists the kinds of fault that sometimes last for the rest of the load. They then outlast later faults, and
-// in a long run the 30-second limits for a handoff and for a write.
-var enduring = []chaos.Kind{chaos.Isolate, chaos.Cut, chaos.OneWay, "hung-disk"}
+// longLivedKinds lists the kinds of fault that sometimes last for the rest of the load. They then outlast later faults,
+// and in a long run the 30-second limits for a handoff and for a write.
+var longLivedKinds = []chaos.Kind{chaos.Isolate, chaos.Cut, chaos.OneWay, "hung-disk"}
 
 // likelyKinds holds the chance that a seed has a kind of fault, in percent, for the kinds that most bugs need. A quiet
 // run can show little but stale reads, so it favors the faults that leave a node running but out of touch.
@@ -75,7 +75,7 @@ func (t *Trial) generateFaults(r *rand.Rand, kinds []chaos.Kind) (schedule chaos
 			f.At = at + upTo(r, pick(r, 50*time.Millisecond, time.Second, time.Second))
 			f.For = min(min(f.For, longestFault)/pick[time.Duration](r, 1, 1, 1, 2, 10), end-f.At)
 			over = max(over, f.At+min(f.For, longestFault/2))
-			if slices.Contains(enduring, f.Kind) && r.IntN(8) == 0 {
+			if slices.Contains(longLivedKinds, f.Kind) && r.IntN(8) == 0 {
 				f.For = end - f.At
 			}
 			if f.Kind == chaos.Clock && r.IntN(4) > 0 { // far enough for deletions and automatic rotations
@@ -107,7 +107,7 @@ func (t *Trial) chooseKinds(r *rand.Rand, samples map[chaos.Kind]chaos.Schedule)
 	if !t.isQuiet() {
 		others += pick(r, 1, 2)
 		if r.IntN(4) == 0 {
-			kinds = t.aim(r)
+			kinds = t.chooseSituation(r)
 		}
 	}
 	for _, likely := range likelyKinds {

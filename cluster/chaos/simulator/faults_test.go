@@ -24,7 +24,7 @@ func playSchedule(t *testing.T, regions, nodes int, text string) *Result {
 	if err != nil {
 		t.Fatal(err)
 	}
-	late := slices.ContainsFunc(result.Faults, func(a chaos.Applied) bool { return a.Late != "" })
+	late := slices.ContainsFunc(result.Faults, func(a chaos.Applied) bool { return a.OverrunError != "" })
 	if result.Word() != "ok" {
 		t.Fatalf("verdict = %s, want ok:\n%s", result.Word(), result.Report)
 	}
@@ -127,8 +127,8 @@ func TestConvergeEndsActiveFaultsAndDelaysLaterOnes(t *testing.T) {
 	if gap := time.Duration(rotate.Begin - converge.End).Round(time.Millisecond); gap != 100*time.Millisecond {
 		t.Errorf("the next fault began %s after convergence", gap)
 	}
-	settled := slices.IndexFunc(result.Verdicts, func(v clients.Verdict) bool { return v.Judge == "settled" })
-	if v := result.Verdicts[settled]; v.Checked != 4 {
+	converged := slices.IndexFunc(result.Verdicts, func(v clients.Verdict) bool { return v.Judge == "settled" })
+	if v := result.Verdicts[converged]; v.Checked != 4 {
 		t.Errorf("want both links checked twice: %v", v)
 	}
 }

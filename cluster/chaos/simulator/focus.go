@@ -39,8 +39,8 @@ type episode func(r *rand.Rand, region, peer string) chaos.Schedule
 // shortestFocus is the duration that a run needs for the first episodes.
 const shortestFocus = 15 * time.Second
 
-// openingTime is about how long [Trial.openingPartition] delays the lanes.
-const openingTime = 8 * time.Second
+// initialPartitionTime is about how long [Trial.initialPartition] delays the lanes.
+const initialPartitionTime = 8 * time.Second
 
 // hasFocus reports whether a trial spends its CPU time on one group of clients. Three in four of those with several
 // Regions do, unless the settings rule it out.
@@ -58,7 +58,7 @@ func (t *Trial) focusOn(r *rand.Rand, group string) {
 	}
 	t.For = max(t.For, Duration(shortestFocus))
 	if group == handoffs {
-		t.For += Duration(openingTime)
+		t.For += Duration(initialPartitionTime)
 	}
 	t.Clients = 2
 	t.Pace = milliseconds(1000)
@@ -152,17 +152,17 @@ func (t *Trial) focusFaults(r *rand.Rand, group string) chaos.Schedule {
 
 	start := faultMargin
 	if group == handoffs {
-		opening := t.openingPartition(r)
-		schedule = append(schedule, opening...)
-		start = opening.End()
+		initial := t.initialPartition(r)
+		schedule = append(schedule, initial...)
+		start = initial.End()
 	}
 
 	end := time.Duration(t.For) - faultMargin
 	for _, l := range t.chooseLanes(r, group) {
-		turn := r.IntN(len(l.episodes))
+		round := r.IntN(len(l.episodes))
 		for at := start + l.pause; at < end; at += l.pause/2 + upTo(r, l.pause) {
 			order := r.Perm(len(t.Regions))
-			faults := l.episodes[turn%len(l.episodes)](r, t.Regions[order[0]], t.Regions[order[1]])
+			faults := l.episodes[round%len(l.episodes)](r, t.Regions[order[0]], t.Regions[order[1]])
 			for _, fault := range faults {
 				fault.At += at
 				if fault.At < end {
@@ -171,16 +171,16 @@ func (t *Trial) focusFaults(r *rand.Rand, group string) chaos.Schedule {
 				}
 			}
 			at += faults.End()
-			turn++
+			round++
 		}
 	}
 	slices.SortStableFunc(schedule, byStart)
 	return schedule
 }
 
-// openingPartition returns a long partition that precedes the lanes, while handoffs are at all of their steps. Any
+// initialPartition returns a long partition that precedes the lanes, while handoffs are at all of their steps. Any
 // fault holds most of them at their first message for a while, so a later partition seldom meets the last ones.
-func (t *Trial) openingPartition(r *rand.Rand) chaos.Schedule {
+func (t *Trial) initialPartition(r *rand.Rand) chaos.Schedule {
 	at := 3*time.Second + upTo(r, 2*time.Second) // the clients first create and replicate their keys
 	faults := longPartition(r, pick(r, t.Regions...), "")
 	for i := range faults {

@@ -57,7 +57,7 @@ func TestChoicesAreIndependent(t *testing.T) {
 		faults := strings.Join(trial.Faults, "\n")
 		choices := []choice{
 			{"shape", kindOfRun(trial)},
-			{"group", inTurn(seed, groups)},
+			{"group", roundRobin(seed, groups)},
 			{"focus", fmt.Sprint(Settings{}.hasFocus(trial))},
 			{"power loss", fmt.Sprint(strings.Contains(faults, string(powerLoss)))},
 			{"Region loss", fmt.Sprint(strings.Contains(faults, string(loseRegion)))},
@@ -150,7 +150,7 @@ func TestFocusHasItsClientsAndSlowLinks(t *testing.T) {
 			t.Errorf("seed %d has no group of clients", trial.Seed)
 		}
 		for _, operation := range []string{handoffs, deletions, imports} {
-			want := operation == inTurn(trial.Seed, groups)
+			want := operation == roundRobin(trial.Seed, groups)
 			if got := slices.Contains(trial.Operations, operation); got != want {
 				t.Errorf("seed %d has %s: %v, want %v", trial.Seed, operation, got, want)
 			}

@@ -130,6 +130,6 @@ func checkReplays(t *testing.T, runner Runner, failure *Result) {
 		t.Fatal(err)
 	}
 	if again.Fingerprint != failure.Fingerprint || again.problem() != failure.problem() {
-		t.Fatalf("the replay differs: %s\n%s", differ(failure, again), again.problem())
+		t.Fatalf("the replay differs: %s\n%s", firstDifference(failure, again), again.problem())
 	}
 }

@@ -49,9 +49,9 @@ type Summary struct {
 	Failure   *Result           `json:"failure,omitempty"`  // the lowest seed that a checker did not pass
 }
 
-// enoughAims is the number of seeds aimed at a rare situation, of which one must reach it. A search of
+// minAimedSeeds is the number of seeds aimed at a rare situation, of which one must reach it. A search of
 // a few hundred seeds has that many for each.
-const enoughAims = 10
+const minAimedSeeds = 10
 
 // ErrNondeterministic means that two runs of a trial differed.
 var ErrNondeterministic = errors.New("the simulator is not deterministic, which is a defect in it")
@@ -83,7 +83,7 @@ func (s Search) Run(ctx context.Context) (*Summary, error) {
 		summary.Next++
 	}
 	for _, name := range Situations() {
-		if summary.Aimed[name] >= enoughAims && summary.Situations[name] == 0 {
+		if summary.Aimed[name] >= minAimedSeeds && summary.Situations[name] == 0 {
 			summary.Unreached = append(summary.Unreached, name)
 		}
 	}
@@ -194,7 +194,7 @@ func (s Search) play(ctx context.Context, t Trial, twice bool) (*Result, error) 
 	}
 	if first.Fingerprint != second.Fingerprint {
 		return nil, fmt.Errorf("%w: %w: seed %d: %s",
-			operate.ErrUnknown, ErrNondeterministic, t.Seed, differ(first, second))
+			operate.ErrUnknown, ErrNondeterministic, t.Seed, firstDifference(first, second))
 	}
 	return first, nil
 }
@@ -207,8 +207,8 @@ func otherGCPercent() string {
 	return "150"
 }
 
-// differ describes where two runs of a trial first differ.
-func differ(a, b *Result) string {
+// firstDifference describes where two runs of a trial first differ.
+func firstDifference(a, b *Result) string {
 	for _, name := range []string{DecisionsFile, LogFile, RecordingFile} {
 		first := strings.Split(string(a.Files[name]), "\n")
 		second := strings.Split(string(b.Files[name]), "\n")

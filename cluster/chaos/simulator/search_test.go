@@ -82,7 +82,7 @@ func TestLongSearchMustReachWhatItAimsAt(t *testing.T) {
 	sizetest.Slow(t)
 	runner := fakeWorker(t, `echo '{"situations": {"`+CrashInAppend+`": 2}}' >result.json`)
 	settings := Settings{Regions: []string{"us-east-1"}, Nodes: 1} // allows only three situations
-	for seeds, want := range map[int][]string{enoughAims - 1: nil, 20 * enoughAims: {PowerLossInRing, CrashInSnapshot}} {
+	for seeds, want := range map[int][]string{minAimedSeeds - 1: nil, 20 * minAimedSeeds: {PowerLossInRing, CrashInSnapshot}} {
 		summary, err := Search{Runner: runner, Settings: settings, Seeds: seeds, Workers: 2}.Run(t.Context())
 		if err != nil {
 			t.Fatalf("%d seeds: Run: %v", seeds, err)

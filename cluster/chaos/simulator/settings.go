@@ -69,7 +69,7 @@ func (t Trial) Differences() (texts []string) {
 	if len(t.Operations) < len(chaos.Operations()) {
 		texts = append(texts, "operations="+strings.Join(t.Operations, ","))
 	}
-	if t.Plant {
+	if t.FakeLostWrite {
 		texts = append(texts, "plant=true")
 	}
 	return texts

@@ -67,20 +67,20 @@ func (s *shrinker) run() {
 
 // shrinkFaults removes the faults and the load that one interleaving does not need.
 func (s *shrinker) shrinkFaults() {
-	s.cutAtViolation()
+	s.truncateAtViolation()
 	shrink.List(s.best.Trial.Faults, func(faults []string) bool {
 		return s.try(1, func(t *Trial) { t.Faults = faults })
 	})
-	s.cutAtViolation()
+	s.truncateAtViolation()
 	s.shrinkTime()
 }
 
 // shrinkMargin is the load that stays before the first fault, and after the last fault or the violation.
 const shrinkMargin = time.Second
 
-// cutAtViolation drops the faults and the load that come after the violation. The run is the same up to that
+// truncateAtViolation drops the faults and the load that come after the violation. The run is the same up to that
 // moment, so one interleaving is enough.
-func (s *shrinker) cutAtViolation() {
+func (s *shrinker) truncateAtViolation() {
 	at, known := s.best.violatedAt()
 	if !known {
 		return
@@ -92,7 +92,7 @@ func (s *shrinker) cutAtViolation() {
 		return
 	}
 	s.try(1, func(t *Trial) {
-		t.Faults = lines(earlier)
+		t.Faults = scheduleLines(earlier)
 		t.For = end
 	})
 }
@@ -137,7 +137,7 @@ func (s *shrinker) shrinkTime() {
 		schedule[i].At -= earlier
 	}
 	s.try(coarseOrders, func(t *Trial) {
-		t.Faults = lines(schedule)
+		t.Faults = scheduleLines(schedule)
 		t.For -= Duration(earlier)
 	})
 }

@@ -50,7 +50,7 @@ func TestShrunkTrialNamesTheSettingsThatItNeeds(t *testing.T) {
 	trial.Operations = []string{"Encrypt"}
 	trial.FamiliesOnly = false
 	trial.Requests.ByARN = 1
-	trial.Tuning = Tuning{Election: milliseconds(150), ReadReplica: true, Rough: true, Batch: 4}
+	trial.Tuning = Tuning{Election: milliseconds(150), ReadReplica: true, TornWrites: true, Batch: 4}
 	trial.Tuning.Limits.CachedKeys = 1
 	trial.Tuning.Limits.MessageTimeout = time.Second
 	play := func(t Trial) (*Result, error) {

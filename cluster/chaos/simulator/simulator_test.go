@@ -114,16 +114,16 @@ func TestShrinkKeepsTheSameViolation(t *testing.T) {
 	const fault = " kill eu-west-1/2 for 3s"
 	trial := Settings{For: time.Minute, Clients: 8, Nodes: 5, Regions: operate.DefaultRegions()}.Trial(1)
 	trial.Faults = append(trial.Faults, "30s"+fault)
-	trial.Lag, trial.Tuning.Rough = new(lagprofile.Profile), true
+	trial.Lag, trial.Tuning.TornWrites = new(lagprofile.Profile), true
 	operation := trial.Operations[1]
 	play := func(t Trial) (*Result, error) {
-		judge := "another"
+		checker := "another"
 		killed := slices.ContainsFunc(t.Faults, func(line string) bool { return strings.HasSuffix(line, fault) })
 		hasNode := slices.Contains(t.Regions, "eu-west-1") && t.Nodes >= 2
 		if killed && hasNode && slices.Contains(t.Operations, operation) && t.Clients > 1 {
-			judge = "linearizable"
+			checker = "linearizable"
 		}
-		verdicts := []clients.Verdict{{Judge: judge, Violation: "x"}}
+		verdicts := []clients.Verdict{{Judge: checker, Violation: "x"}}
 		return &Result{Trial: t, Report: &chaos.Report{Verdicts: verdicts}}, nil
 	}
 	s := shrinker{play: play, progress: func(int, Trial) {}}

@@ -55,8 +55,8 @@ func Situations() []string {
 	return append(names, ExitOnHungDisk) // only a long run can reach it, so no seed aims at it
 }
 
-// aim chooses a situation that the trial's cluster can reach, and returns the kinds of fault that it needs.
-func (t *Trial) aim(r *rand.Rand) []chaos.Kind {
+// chooseSituation chooses a situation that the trial's cluster can reach, and returns the kinds of fault that it needs.
+func (t *Trial) chooseSituation(r *rand.Rand) []chaos.Kind {
 	for {
 		s := pick(r, situations...)
 		if len(t.Regions) >= s.regions && t.Nodes >= s.nodes {

@@ -51,7 +51,7 @@ func TestAimedSeedsReachTheirSituations(t *testing.T) {
 		t.Run(s.name, func(t *testing.T) {
 			t.Parallel()
 			settings := Settings{Regions: operate.DefaultRegions()[:s.regions], Nodes: s.nodes, Clients: 2, For: 20 * time.Second}
-			for seed, tries := uint64(0), 0; tries < enoughAims; seed++ {
+			for seed, tries := uint64(0), 0; tries < minAimedSeeds; seed++ {
 				trial := settings.Trial(seed)
 				if trial.Aim != s.name {
 					continue

@@ -35,15 +35,15 @@ type Trial struct {
 	Nodes   int      `json:"nodes"` // per Region
 	Tuning  Tuning   `json:"tuning"`
 
-	For         Duration            `json:"for"`
-	Clients     int                 `json:"clients"`
-	Pace        Duration            `json:"pace"`
-	NodeClients bool                `json:"nodeClients,omitempty"` // see chaos.Options.NodeClients
-	Operations  []string            `json:"operations"`            // those that the clients send
-	Faults      []string            `json:"faults"`                // lines of a schedule
-	Written     bool                `json:"written,omitempty"`     // by the user, so they must run as written
-	Lag         *lagprofile.Profile `json:"lag,omitempty"`
-	Plant       bool                `json:"plant,omitempty"`
+	For           Duration            `json:"for"`
+	Clients       int                 `json:"clients"`
+	Pace          Duration            `json:"pace"`
+	NodeClients   bool                `json:"nodeClients,omitempty"` // see chaos.Options.NodeClients
+	Operations    []string            `json:"operations"`            // those that the clients send
+	Faults        []string            `json:"faults"`                // lines of a schedule
+	UserSchedule  bool                `json:"written,omitempty"`     // by the user, so they must run as written
+	Lag           *lagprofile.Profile `json:"lag,omitempty"`
+	FakeLostWrite bool                `json:"plant,omitempty"`
 
 	FamiliesOnly bool                 `json:"familiesOnly,omitempty"` // see chaos.Options.FamiliesOnly
 	Requests     chaos.RequestOptions `json:"requests,omitzero"`
@@ -65,8 +65,8 @@ type Tuning struct {
 	// Apply is the longest time that a node takes to begin applying committed entries. Without it, all nodes apply
 	// an entry at the same virtual instant, so a read rarely meets a node that is behind.
 	Apply Duration `json:"apply,omitempty"`
-	// Rough makes killed nodes die in the middle of a write, and often again while they restart.
-	Rough bool `json:"rough,omitempty"`
+	// TornWrites makes killed nodes die in the middle of a write, and often again while they restart.
+	TornWrites bool `json:"rough,omitempty"`
 	// PowerLossAt delays each power loss, by up to two seconds, until a write whose name has this prefix.
 	PowerLossAt string `json:"powerLossAt,omitempty"`
 	// ReadReplica adds a read replica to each Region.
@@ -112,24 +112,24 @@ type Settings struct {
 func (s Settings) Trial(seed uint64) Trial {
 	const stream = 1 << 32 // separates this generator from the others that use the seed
 	r := rand.New(rand.NewPCG(seed, stream))
-	t := randomTrial(r, inTurn(seed, shapes))
+	t := randomTrial(r, roundRobin(seed, shapes))
 	if s.Schedule != nil { // the user's schedule implies the default cluster and workload mix
 		t.Regions, t.Nodes = operate.DefaultRegions(), operate.DefaultNodes
 		t.Tuning, t.Lag = Tuning{}, nil
 		t.Operations = chaos.Operations()
 		t.Requests = chaos.RequestOptions{}
 		t.NodeClients = true
-		t.Written = true
+		t.UserSchedule = true
 		t.For = Duration(s.Schedule.End() + 5*time.Second)
 	}
 	t.Seed = seed
-	t.Plant = s.Plant // injects a fake lost write, to test the checkers
+	t.FakeLostWrite = s.Plant
 	t.Nodes = cmp.Or(s.Nodes, t.Nodes)
 	if len(s.Regions) > 0 {
 		t.Regions = s.Regions
 	}
 
-	group := inTurn(seed, groups)
+	group := roundRobin(seed, groups)
 	focused := s.hasFocus(t)
 	switch {
 	case s.Schedule != nil:
@@ -152,7 +152,7 @@ func (s Settings) Trial(seed uint64) Trial {
 	case schedule == nil:
 		schedule = t.separate(t.generateFaults(r, s.Kinds))
 	}
-	t.Faults = lines(schedule) // as text, one fault per line
+	t.Faults = scheduleLines(schedule)
 	return t
 }
 
@@ -191,8 +191,8 @@ var (
 	}
 )
 
-// lines is the inverse of [Trial.Schedule].
-func lines(schedule chaos.Schedule) []string {
+// scheduleLines is the inverse of [Trial.Schedule].
+func scheduleLines(schedule chaos.Schedule) []string {
 	all := []string{}
 	for _, f := range schedule {
 		all = append(all, fmt.Sprint(f.At, " ", f))
@@ -219,7 +219,7 @@ func randomTrial(r *rand.Rand, size shape) Trial {
 			Batch:         pick(r, 0, 0, 1, 4),
 			Disk:          milliseconds(pick(r, 0, 2, 10)),
 			Apply:         milliseconds(pick(r, 0, 2, 10, 20)),
-			Rough:         r.IntN(3) > 0,
+			TornWrites:    r.IntN(3) > 0,
 			PowerLossAt:   pick(r, "", "", "", "write LastVote", "save ", "write snapshot", "restore"),
 			Straggler:     milliseconds(pick(r, 0, 5000, 20_000)),
 			Limits:        randomLimits(r),
@@ -271,7 +271,7 @@ func milliseconds(n int) Duration { return Duration(time.Duration(n) * time.Mill
 
 func pick[T any](r *rand.Rand, choices ...T) T { return choices[r.IntN(len(choices))] }
 
-func inTurn[T any](seed uint64, choices []T) T { return choices[seed%uint64(len(choices))] }
+func roundRobin[T any](seed uint64, choices []T) T { return choices[seed%uint64(len(choices))] }
 
 // subset returns all items, or a random eighth, half or three quarters of them.
 func subset[T any](r *rand.Rand, items []T) []T {

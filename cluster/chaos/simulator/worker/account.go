@@ -42,12 +42,12 @@ const noKey = "-"
 
 // writeAccount writes the faults, elections, log lines, replication messages, events and requests of a run in
 // order of time. Like the verdicts, it counts time from the beginning of the recording.
-func (w *world) writeAccount(out io.Writer, report *chaos.Report, filter simulator.Filter) error {
+func (w *simulation) writeAccount(out io.Writer, report *chaos.Report, filter simulator.Filter) error {
 	recorded, err := w.recordedLines(report.Attempts)
 	if err != nil {
 		return err
 	}
-	lines := slices.Concat(recorded, troubleLines(report.Faults), w.logLines(), w.messageLines(), w.eventLines())
+	lines := slices.Concat(recorded, faultProblemLines(report.Faults), w.logLines(), w.messageLines(), w.eventLines())
 	lines = append(lines, accountLine{at: time.Duration(report.LoadBegin), kind: "log", text: "the load begins"})
 	slices.SortStableFunc(lines, func(a, b accountLine) int {
 		return cmp.Or(cmp.Compare(a.at.Milliseconds(), b.at.Milliseconds()), a.rank-b.rank)
@@ -68,15 +68,15 @@ func (w *world) writeAccount(out io.Writer, report *chaos.Report, filter simulat
 	return nil
 }
 
-// troubleLines explains the faults that failed, or that ended later than planned.
-func troubleLines(faults []chaos.Applied) (lines []accountLine) {
+// faultProblemLines explains the faults that failed, or that ended later than planned.
+func faultProblemLines(faults []chaos.Applied) (lines []accountLine) {
 	for _, a := range faults {
 		line := accountLine{at: time.Duration(a.End), kind: "fault", rank: rankFault}
 		switch {
 		case a.Error != "":
 			line.text = "failed: " + a.Text + ": " + a.Error
-		case a.Late != "":
-			line.text = "late: " + a.Text + ": " + a.Late
+		case a.OverrunError != "":
+			line.text = "late: " + a.Text + ": " + a.OverrunError
 		default:
 			continue
 		}
@@ -92,13 +92,13 @@ var electionText = regexp.MustCompile(`raft: [^"]*([Ee]lection|entering|vote|ste
 var nodeReference = regexp.MustCompile(`[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}|[\d.]{7,}:\d+`)
 
 // nameNodes replaces the IDs and addresses of nodes with their names.
-func (w *world) nameNodes(text string) string {
+func (w *simulation) nameNodes(text string) string {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return nodeReference.ReplaceAllStringFunc(text, func(found string) string { return cmp.Or(w.names[found], found) })
 }
 
-func (w *world) logLines() (lines []accountLine) {
+func (w *simulation) logLines() (lines []accountLine) {
 	for _, l := range w.log.lines {
 		line := accountLine{at: l.at.Sub(w.began), kind: "log", place: l.node, rank: rankNode}
 		line.text = w.nameNodes(l.text)
@@ -114,7 +114,7 @@ func (w *world) logLines() (lines []accountLine) {
 }
 
 // messageLines returns a line for the sending of each replication message, and one for its result.
-func (w *world) messageLines() (lines []accountLine) {
+func (w *simulation) messageLines() (lines []accountLine) {
 	for _, m := range w.log.sent {
 		what := fmt.Sprintf("%s of %s to %s", m.name, m.key, m.to)
 		sent := accountLine{kind: "replication", place: m.node, key: m.key, text: "sends " + what, rank: rankSend}
@@ -128,7 +128,7 @@ func (w *world) messageLines() (lines []accountLine) {
 	return lines
 }
 
-func (w *world) eventLines() (lines []accountLine) {
+func (w *simulation) eventLines() (lines []accountLine) {
 	for _, e := range w.events {
 		line := accountLine{at: e.at.Sub(w.began), kind: "event", place: e.Region, rank: rankEvent}
 		line.key = cmp.Or(e.Key, noKey)
@@ -141,7 +141,7 @@ func (w *world) eventLines() (lines []accountLine) {
 	return lines
 }
 
-func (w *world) readRecording() (*history.History, error) {
+func (w *simulation) readRecording() (*history.History, error) {
 	file, err := os.Open(filepath.Join(w.dir, simulator.RecordingFile))
 	if err != nil {
 		return nil, err
@@ -151,7 +151,7 @@ func (w *world) readRecording() (*history.History, error) {
 }
 
 // recordedLines returns the faults, requests and responses of the recording, and the attempts of the requests.
-func (w *world) recordedLines(attempts []chaos.Attempt) (lines []accountLine, err error) {
+func (w *simulation) recordedLines(attempts []chaos.Attempt) (lines []accountLine, err error) {
 	h, err := w.readRecording()
 	if err != nil {
 		return nil, err
@@ -200,13 +200,13 @@ func repeatsFault(m history.Mark) bool {
 
 // markText returns the text of a fault's mark. A fault that waits for a write to interrupt is only armed when the
 // nemesis begins it. Another line shows when it strikes.
-func (w *world) markText(m history.Mark) string {
+func (w *simulation) markText(m history.Mark) string {
 	f := m.Scheduled
 	if f == nil || f.Ended {
 		return m.Text
 	}
 	kills := f.Kind == "kill" || f.Kind == "corrupt"
-	if f.Kind == "power-loss" || (kills && w.job.Trial.Tuning.Rough) {
+	if f.Kind == "power-loss" || (kills && w.job.Trial.Tuning.TornWrites) {
 		return "armed: " + f.String()
 	}
 	return m.Text
@@ -233,7 +233,7 @@ func attemptsOf(e history.Entry, all []chaos.Attempt) []chaos.Attempt {
 }
 
 // attemptLines returns a line for the end of each attempt of the request e, if it was retried or got no response.
-func (w *world) attemptLines(e history.Entry, key string, attempts []chaos.Attempt) (lines []accountLine) {
+func (w *simulation) attemptLines(e history.Entry, key string, attempts []chaos.Attempt) (lines []accountLine) {
 	if len(attempts) == 1 && attempts[0].Error == "" {
 		return nil
 	}

@@ -31,7 +31,7 @@ func TestAccount(t *testing.T) {
 	trial := settings.Trial(1)
 	trial.Operations = []string{"DescribeKey", "Encrypt"} // only the schedule moves a primary
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, nodetest.TempDir(t), simulator.Job{Trial: trial})
+		w := newSimulation(t, nodetest.TempDir(t), simulator.Job{Trial: trial})
 		result := w.play()
 		w.log.close()
 		if result.Report == nil {
@@ -74,7 +74,7 @@ func checkDetails(t *testing.T, account string) {
 }
 
 func checkAccount(t *testing.T, account, key string) {
-	story := strings.Join([]string{
+	pattern := strings.Join([]string{
 		`fault +begun: lag`,
 		`fault +begun: kill`,
 		`election +us-east-1/. +INFO msg=leading`,
@@ -82,8 +82,8 @@ func checkAccount(t *testing.T, account, key string) {
 		`replication +\S+ +sends (record|status)`,
 		`replication +\S+ +acknowledged: `,
 	}, `(?s:.*)`)
-	if !regexp.MustCompile(story).MatchString(account) || !strings.Contains(account, " from us-east-1)") {
-		t.Errorf("the account does not match %s:\n%s", story, account)
+	if !regexp.MustCompile(pattern).MatchString(account) || !strings.Contains(account, " from us-east-1)") {
+		t.Errorf("the account does not match %s:\n%s", pattern, account)
 	}
 	last := 1.0
 	for line := range strings.Lines(account) {

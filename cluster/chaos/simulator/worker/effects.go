@@ -13,7 +13,7 @@ import (
 )
 
 // checkEffects runs the checker "effects" on the recorded writes and the leaders' event logs.
-func (w *world) checkEffects(report *chaos.Report) clients.Verdict {
+func (w *simulation) checkEffects(report *chaos.Report) clients.Verdict {
 	run := effects.Run{
 		Writes:             w.writes.Writes(),
 		Began:              w.began,
@@ -36,7 +36,7 @@ func (w *world) checkEffects(report *chaos.Report) clients.Verdict {
 }
 
 // mayDelayDeletion reports whether a lag profile of the run may have had a delay of the class "deletion".
-func (w *world) mayDelayDeletion(faults []chaos.Applied) bool {
+func (w *simulation) mayDelayDeletion(faults []chaos.Applied) bool {
 	if lag := w.job.Trial.Lag; lag != nil && lag.Deletion.Longest() > 0 {
 		return true
 	}
@@ -50,7 +50,7 @@ func mayLoseResponseToWrite(a chaos.Applied) bool {
 }
 
 // readLogs returns the event log of each Region.
-func (w *world) readLogs() (map[string][]effects.Record, error) {
+func (w *simulation) readLogs() (map[string][]effects.Record, error) {
 	file, err := layout.ReadCluster(w.c.Dir) // faults may have replaced nodes
 	if err != nil {
 		return nil, err
@@ -65,7 +65,7 @@ func (w *world) readLogs() (map[string][]effects.Record, error) {
 	return logs, nil
 }
 
-func (w *world) readLog(region *layout.Region) ([]effects.Record, error) {
+func (w *simulation) readLog(region *layout.Region) ([]effects.Record, error) {
 	ctx, cancel := context.WithTimeout(w.t.Context(), time.Minute)
 	defer cancel()
 	leader, err := w.c.Client().Leader(ctx, region)

@@ -17,7 +17,7 @@ type event struct {
 }
 
 // readEvents reads the event logs of all Regions.
-func (w *world) readEvents() error {
+func (w *simulation) readEvents() error {
 	ctx, cancel := context.WithTimeout(w.t.Context(), time.Minute)
 	defer cancel()
 	return w.c.Client().Events(ctx, w.job.Trial.Regions, adminapi.EventQuery{}, func(e *timeline.Entry) error {
@@ -30,7 +30,7 @@ func (w *world) readEvents() error {
 
 // applyTimes holds the time at which the first node of a Region applied each log record.
 type applyTimes struct {
-	life  uint64
+	life  uint64      // the Region's recovery epoch
 	times []time.Time // by sequence number, from 1
 }
 
@@ -55,7 +55,7 @@ func (a *applyTimes) of(seq uint64) time.Time {
 
 // observeApplies returns the OnApply hook of a node that is about to start. The hook ignores the goroutines that
 // outlive a crash, because what they apply is not on the node's disk.
-func (w *world) observeApplies(c *node.Config) func(seq uint64) {
+func (w *simulation) observeApplies(c *node.Config) func(seq uint64) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.applied[c.Region.Name] == nil {

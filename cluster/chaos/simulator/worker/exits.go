@@ -17,24 +17,24 @@ import (
 // file, and its error must name that cause.
 
 // nodeFailed judges a node's exit.
-func (w *world) nodeFailed(name string, err error) {
+func (w *simulation) nodeFailed(name string, err error) {
 	w.logFault(name, "the node exited: "+err.Error())
-	w.judgeExit(name, "exited by itself", err)
+	w.checkExit(name, "exited by itself", err)
 }
 
 // startFailed judges a node that could not start. The other nodes often hide that from the clients, and a later
 // replacement of the node would destroy the evidence.
-func (w *world) startFailed(name string, err error) {
+func (w *simulation) startFailed(name string, err error) {
 	w.logFault(name, "the node cannot start: "+err.Error())
-	w.judgeExit(name, "could not start, although no fault had damaged its disk", err)
+	w.checkExit(name, "could not start, although no fault had damaged its disk", err)
 }
 
 // recovered judges a panic from which a node or, if name is empty, the gateway has recovered.
-func (w *world) recovered(name string, p *nodelog.Panic) {
-	w.judgeExit(name, "recovered from a panic", errors.New(p.Value), p.Excerpt()...)
+func (w *simulation) recovered(name string, p *nodelog.Panic) {
+	w.checkExit(name, "recovered from a panic", errors.New(p.Value), p.Excerpt()...)
 }
 
-func (w *world) judgeExit(name, what string, err error, excerpt ...string) {
+func (w *simulation) checkExit(name, what string, err error, excerpt ...string) {
 	subject := "node " + name
 	if name == "" {
 		subject = "the gateway"
@@ -58,7 +58,7 @@ func (w *world) judgeExit(name, what string, err error, excerpt ...string) {
 }
 
 // nodeID returns the ID of the node that has the given name now, or "". A replacement gets a new one.
-func (w *world) nodeID(name string) string {
+func (w *simulation) nodeID(name string) string {
 	file, err := layout.ReadCluster(w.clusterDir())
 	if err != nil {
 		return ""

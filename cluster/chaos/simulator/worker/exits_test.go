@@ -27,7 +27,7 @@ func TestFailedStartNeedsItsCause(t *testing.T) {
 		{failingDisk, syscall.EIO, true},
 		{corrupt, lost, true},
 	} {
-		w := newWorld(t, t.TempDir(), simulator.Job{})
+		w := newSimulation(t, t.TempDir(), simulator.Job{})
 		w.broken[name] = chaos.Fault{Kind: test.fault}
 		w.startFailed(name, test.err)
 		w.log.close()
@@ -51,7 +51,7 @@ func TestRecoveredPanicNeedsItsCause(t *testing.T) {
 		{[]any{"node", name, panics.Details(syscall.EIO)}, failingDisk, ""},
 		{[]any{panics.Details("oops")}, corrupt, "the gateway recovered from a panic: oops"},
 	} {
-		w := newWorld(t, t.TempDir(), simulator.Job{})
+		w := newSimulation(t, t.TempDir(), simulator.Job{})
 		w.broken[name] = chaos.Fault{Kind: test.fault}
 		w.log.logger().Error("request failed", test.attributes...)
 		w.log.close()

@@ -29,7 +29,7 @@ const (
 )
 
 // breakHardware injects a simulated hardware fault, and returns the function that ends it.
-func (w *world) breakHardware(ctx context.Context, f chaos.Fault, nodes []string) (repair func(), err error) {
+func (w *simulation) breakHardware(ctx context.Context, f chaos.Fault, nodes []string) (repair func(), err error) {
 	switch f.Kind {
 	case skew:
 		w.setSkew(nodes[0], f.By)
@@ -46,7 +46,7 @@ func (w *world) breakHardware(ctx context.Context, f chaos.Fault, nodes []string
 
 // breakDisks cuts the power of all nodes, or breaks the disk of the first. Until the repair, w.broken lists the fault,
 // which excuses an exit of that node that the fault explains.
-func (w *world) breakDisks(ctx context.Context, f chaos.Fault, nodes []string) (repair func(), err error) {
+func (w *simulation) breakDisks(ctx context.Context, f chaos.Fault, nodes []string) (repair func(), err error) {
 	name, machines := nodes[0], w.c.Machines
 	w.mu.Lock()
 	r := rand.New(rand.NewPCG(w.random.Uint64(), 0))
@@ -62,7 +62,7 @@ func (w *world) breakDisks(ctx context.Context, f chaos.Fault, nodes []string) (
 	case failingDisk:
 		machines.FailDisk(name, ioErrors(cmp.Or(f.P, 1)))
 	case corrupt:
-		err = w.damage(name, f.File, r)
+		err = w.corruptFile(name, f.File, r)
 	default:
 		err = fmt.Errorf("the simulator has no fault %s", f.Kind)
 	}
@@ -93,8 +93,8 @@ func ioErrors(p float64) func(write bool) error {
 	}
 }
 
-// damage corrupts a file of a stopped node.
-func (w *world) damage(name, part string, r *rand.Rand) error {
+// corruptFile requires the node to be stopped.
+func (w *simulation) corruptFile(name, part string, r *rand.Rand) error {
 	change, err := w.c.Machines.Damage(name, cmp.Or(part, "key-ring"), r)
 	if err != nil {
 		return err
@@ -112,7 +112,7 @@ func (w *world) damage(name, part string, r *rand.Rand) error {
 
 // leaveOneDisk destroys the Raft logs of all but one of the stopped nodes. It writes that node's state store, which
 // a simulation keeps in memory, to its directory, where recover-region looks for it.
-func (w *world) leaveOneDisk(nodes []string) error {
+func (w *simulation) leaveOneDisk(nodes []string) error {
 	survivor := nodes[rand.N(len(nodes))]
 	w.logFault(survivor, "only this node's disk survives")
 	for _, name := range nodes {
@@ -132,12 +132,12 @@ func (w *world) leaveOneDisk(nodes []string) error {
 const faultPrefix = "simulator: "
 
 // logFault adds what a fault did to the nodes' logs.
-func (w *world) logFault(name, text string) {
+func (w *simulation) logFault(name, text string) {
 	slog.New(slog.NewTextHandler(w.log, nil)).Info(faultPrefix+text, "node", name)
 }
 
 // clockOf returns a node's wall clock.
-func (w *world) clockOf(name string) func() time.Time {
+func (w *simulation) clockOf(name string) func() time.Time {
 	return func() time.Time {
 		w.mu.Lock()
 		defer w.mu.Unlock()
@@ -145,7 +145,7 @@ func (w *world) clockOf(name string) func() time.Time {
 	}
 }
 
-func (w *world) setSkew(name string, by time.Duration) {
+func (w *simulation) setSkew(name string, by time.Duration) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.skews[name] = by

@@ -75,7 +75,7 @@ func work(t *testing.T, dir string) {
 	// only on Seed. It goes into the upper half, so that it does not collide with a neighboring Seed.
 	schedulerSeed := job.Trial.Seed + (job.Trial.Interleaving << 32)
 	seeded.Arm(schedulerSeed, traced) // makes the patched Go runtime schedule deterministically
-	var w *world
+	var w *simulation
 	// synctest panics if goroutines are still blocked when the bubble ends. ignoreLeaks recovers if a node
 	// has exited, which leaves such goroutines by design. Any other leak ends the process, so the files are
 	// written inside the bubble.
@@ -85,7 +85,7 @@ func work(t *testing.T, dir string) {
 		if percent, err := strconv.Atoi(os.Getenv("GOGC")); err == nil { // PrepareBubble overrides it
 			debug.SetGCPercent(percent)
 		}
-		w = newWorld(t, dir, job)
+		w = newSimulation(t, dir, job)
 		tuning.Lowered = job.Trial.Tuning.Limits
 		tuning.MessageDelay = w.messageDelay
 		result := w.play()

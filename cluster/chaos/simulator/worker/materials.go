@@ -11,7 +11,7 @@ import (
 
 // checkMaterials adds an invariant to the verdict "invariants" that holds only once the Regions have converged. The
 // event logs cannot show it, because a recovered Region's log is incomplete.
-func (w *world) checkMaterials(verdicts []clients.Verdict) {
+func (w *simulation) checkMaterials(verdicts []clients.Verdict) {
 	verdictOf := func(checker string) *clients.Verdict {
 		return &verdicts[slices.IndexFunc(verdicts, func(v clients.Verdict) bool { return v.Judge == checker })]
 	}

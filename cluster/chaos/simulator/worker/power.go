@@ -24,7 +24,7 @@ const (
 
 // observeSyncs makes a power loss keep only what the nodes have synced, if this program can see their system calls.
 // Otherwise w.disks stays nil, and only the state store and a Raft transaction in flight lose anything.
-func (w *world) observeSyncs() {
+func (w *simulation) observeSyncs() {
 	tracker := disk.NewTracker()
 	if seeded.ObserveDisk(tracker.Wrote, w.synced) {
 		w.disks = tracker
@@ -44,7 +44,7 @@ type syncTrap struct {
 
 // synced is called by the goroutine that syncs fd. It must not use w.mu, which that goroutine may hold. That is
 // safe on the patched runtime, where only one goroutine runs at a time.
-func (w *world) synced(fd int) {
+func (w *simulation) synced(fd int) {
 	for _, trap := range w.syncTraps {
 		name, inside := strings.CutPrefix(disk.Path(fd)+"/", trap.dir+"/")
 		if !inside || trap.raftLog != (name == "raft/raft.db/") {
@@ -63,7 +63,7 @@ func (w *world) synced(fd int) {
 }
 
 // cutPower cuts the power of all nodes at once, if possible while one of them syncs a file.
-func (w *world) cutPower(ctx context.Context, nodes []string, r *rand.Rand) error {
+func (w *simulation) cutPower(ctx context.Context, nodes []string, r *rand.Rand) error {
 	kept := min(max(r.IntN(141)-20, 0), 100) // often nothing, and often everything but the acknowledgment
 	writer := nodes[r.IntN(len(nodes))]
 	if w.disks == nil {
@@ -75,7 +75,7 @@ func (w *world) cutPower(ctx context.Context, nodes []string, r *rand.Rand) erro
 }
 
 // awaitSync stops a node in one of its next syncs, unless it makes too few.
-func (w *world) awaitSync(name string, r *rand.Rand) error {
+func (w *simulation) awaitSync(name string, r *rand.Rand) error {
 	machine := w.c.Machines.Of(name)
 	dir, err := filepath.EvalSymlinks(string(machine.Folder))
 	if err != nil {
@@ -100,7 +100,7 @@ func (w *world) awaitSync(name string, r *rand.Rand) error {
 }
 
 // awaitTornWrite stops a node in the next transaction of its Raft log, unless it makes none.
-func (w *world) awaitTornWrite(name string, kept int, r *rand.Rand) {
+func (w *simulation) awaitTornWrite(name string, kept int, r *rand.Rand) {
 	select {
 	case <-w.c.Machines.TearWrite(name, kept, r):
 		w.logFault(name, "the power fails during a write of raft/raft.db")
@@ -111,7 +111,7 @@ func (w *world) awaitTornWrite(name string, kept int, r *rand.Rand) {
 
 // crashed is called at the moment at which a node is killed or loses power. It writes what is left of the node's
 // files to the directory of its next process.
-func (w *world) crashed(c nodetest.Crash) (err error) {
+func (w *simulation) crashed(c nodetest.Crash) (err error) {
 	w.mu.Lock()
 	w.crashes[c.Node]++
 	w.mu.Unlock()
@@ -135,7 +135,7 @@ func (w *world) crashed(c nodetest.Crash) (err error) {
 	return err
 }
 
-func (w *world) cutDiskPower(c nodetest.Crash) (dropped []string, err error) {
+func (w *simulation) cutDiskPower(c nodetest.Crash) (dropped []string, err error) {
 	// The pid file belongs to the supervisor, which runs in this process and keeps its power.
 	pid, err := os.ReadFile(c.From.PID())
 	if errors.Is(err, fs.ErrNotExist) {

@@ -90,7 +90,7 @@ func dateOf(e event) time.Time {
 const handoffLimit = 30 * time.Second
 
 // countRaces returns how often each race occurred, and has an entry for those that did not.
-func (w *world) countRaces(requests []history.Entry, faults []chaos.Applied) map[string]int {
+func (w *simulation) countRaces(requests []history.Entry, faults []chaos.Applied) map[string]int {
 	sent := map[[2]string][]logLine{} // by key and Region
 	for _, r := range requests {
 		if r.Operation != "DescribeKey" {
@@ -117,7 +117,7 @@ func (w *world) countRaces(requests []history.Entry, faults []chaos.Applied) map
 }
 
 // countLongPartitions counts the partitions between a step's Regions during which it exceeded the time limit.
-func (w *world) countLongPartitions(s handoffStep, faults []chaos.Applied) (n int) {
+func (w *simulation) countLongPartitions(s handoffStep, faults []chaos.Applied) (n int) {
 	between := slices.DeleteFunc(slices.Clone(faults), func(a chaos.Applied) bool {
 		return slices.ContainsFunc(a.Fault.Places, func(place string) bool { return place != s.from && place != s.to })
 	})
@@ -131,7 +131,7 @@ func (w *world) countLongPartitions(s handoffStep, faults []chaos.Applied) (n in
 }
 
 // leaderLosses returns the moments at which a leader crashed or stepped down, by Region.
-func (w *world) leaderLosses() map[string][]logLine {
+func (w *simulation) leaderLosses() map[string][]logLine {
 	losses := map[string][]logLine{}
 	leading := map[string]bool{} // by node
 	for _, l := range w.log.lines {
@@ -150,7 +150,7 @@ func (w *world) leaderLosses() map[string][]logLine {
 var leaderLossText = regexp.MustCompile(`no longer leading|the process dies|the power is off`)
 
 // countLateReplicas counts the successful ReplicateKey requests during which no replica of the key was created.
-func (w *world) countLateReplicas(requests []history.Entry) (n int) {
+func (w *simulation) countLateReplicas(requests []history.Entry) (n int) {
 	for _, r := range requests {
 		createsReplica := func(e event) bool {
 			at := e.at.Sub(w.began).Milliseconds()

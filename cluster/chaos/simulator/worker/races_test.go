@@ -12,7 +12,7 @@ import (
 
 func TestCountRaces(t *testing.T) {
 	const from, to, third = "us-east-1", "eu-west-1", "ap-southeast-2"
-	w := &world{began: time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC), log: &nodeLog{}}
+	w := &simulation{began: time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC), log: &nodeLog{}}
 	at := func(second int64) time.Time { return w.began.Add(time.Duration(second) * time.Second) }
 	logged := func(second int64, region, eventType string) event {
 		e := &timeline.Entry{}
@@ -27,7 +27,7 @@ func TestCountRaces(t *testing.T) {
 		r.Start, r.End = second*1e9, (second+2)*1e9
 		return r
 	}
-	cut := func(begin, end int64, regions ...string) chaos.Applied {
+	partition := func(begin, end int64, regions ...string) chaos.Applied {
 		return chaos.Applied{Fault: chaos.Fault{Kind: chaos.Cut, Places: regions}, Begin: begin * 1e9, End: end * 1e9}
 	}
 	w.events = []event{
@@ -46,7 +46,7 @@ func TestCountRaces(t *testing.T) {
 		request(15, to, "DisableKey"), request(25, to, "DescribeKey"), request(35, third, "DisableKey"),
 		request(55, from, "DisableKey"), request(65, from, "DisableKey"),
 	}
-	faults := []chaos.Applied{cut(11, 19, from, to), cut(31, 49, from, to), cut(31, 49, from, third), cut(51, 59, from, to)}
+	faults := []chaos.Applied{partition(11, 19, from, to), partition(31, 49, from, to), partition(31, 49, from, third), partition(51, 59, from, to)}
 
 	got := w.countRaces(requests, faults)
 	if len(got) != 21 {

@@ -13,7 +13,7 @@ import (
 )
 
 // countCrash counts a crash in the middle of the write that is named op.
-func (w *world) countCrash(op string, powerLost bool) {
+func (w *simulation) countCrash(op string, powerLost bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	switch {
@@ -31,8 +31,8 @@ func (w *world) countCrash(op string, powerLost bool) {
 // powerLossTimeout limits the wait for the write that a power loss is meant to interrupt.
 const powerLossTimeout = 2 * time.Second
 
-// breakAimed is breakHardware, but a power loss first waits for the write that the trial's tuning names.
-func (w *world) breakAimed(ctx context.Context, f chaos.Fault, nodes []string) (repair func(), err error) {
+// breakAtWrite is breakHardware, but a power loss first waits for the write that the trial's tuning names.
+func (w *simulation) breakAtWrite(ctx context.Context, f chaos.Fault, nodes []string) (repair func(), err error) {
 	if op := w.job.Trial.Tuning.PowerLossAt; op != "" && f.Kind == powerLoss {
 		select {
 		case <-w.c.Machines.Trap(nodes[0], op):
@@ -46,7 +46,7 @@ func (w *world) breakAimed(ctx context.Context, f chaos.Fault, nodes []string) (
 
 // elections returns the log lines in which a node took over as its Region's leader from another. It also counts the
 // nodes that led again without a restart in between.
-func (w *world) elections() (changes []logLine, reelections int) {
+func (w *simulation) elections() (changes []logLine, reelections int) {
 	leaders := map[string]string{} // by Region
 	hasLed := map[string]bool{}    // by node, since its start
 	for _, l := range w.log.lines {
@@ -71,7 +71,7 @@ func (w *world) elections() (changes []logLine, reelections int) {
 
 // countOverlaps counts the elections and snapshot installs that happened during a change of a key or during
 // another fault.
-func (w *world) countOverlaps(faults []chaos.Applied) {
+func (w *simulation) countOverlaps(faults []chaos.Applied) {
 	elections, reelections := w.elections()
 	handoffs := w.periods(logevent.HandoffBegun, logevent.PrimaryTaken, logevent.HandoffAborted)
 	rotations := w.periods(logevent.RotationStarted, logevent.RotationActivated, logevent.RotationAbandoned)
@@ -90,7 +90,7 @@ func (w *world) countOverlaps(faults []chaos.Applied) {
 type period struct{ begin, end time.Time }
 
 // faultPeriods returns the times during which a fault of one of the kinds was active.
-func (w *world) faultPeriods(faults []chaos.Applied, kinds ...chaos.Kind) (list []period) {
+func (w *simulation) faultPeriods(faults []chaos.Applied, kinds ...chaos.Kind) (list []period) {
 	for _, a := range faults {
 		if slices.Contains(kinds, a.Fault.Kind) {
 			list = append(list, period{w.began.Add(time.Duration(a.Begin)), w.began.Add(time.Duration(a.End))})
@@ -100,7 +100,7 @@ func (w *world) faultPeriods(faults []chaos.Applied, kinds ...chaos.Kind) (list 
 }
 
 // clockAdvances returns the moments at which a Region advanced its clock.
-func (w *world) clockAdvances() (moments []logLine) {
+func (w *simulation) clockAdvances() (moments []logLine) {
 	for _, e := range w.events {
 		if logevent.Type(e.Type) == logevent.ClockAdvanced {
 			moments = append(moments, logLine{at: e.at})
@@ -110,7 +110,7 @@ func (w *world) clockAdvances() (moments []logLine) {
 }
 
 // periods returns the times from each event of the type begin to the key's next event of a type in ends.
-func (w *world) periods(begin logevent.Type, ends ...logevent.Type) (list []period) {
+func (w *simulation) periods(begin logevent.Type, ends ...logevent.Type) (list []period) {
 	open := map[string]time.Time{}
 	for _, e := range w.events {
 		since, isOpen := open[e.Key]

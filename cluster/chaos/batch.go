@@ -26,17 +26,17 @@ type dueFault struct {
 	over chan struct{}
 }
 
-// A strike is a group of faults that begin together. They all get their roles first, and then take effect in order.
+// A faultBatch is a group of faults that begin together. They all get their roles first, and then take effect in order.
 // Otherwise the kill of a leader could come first, and a fault of a follower would wait for the election.
-type strike struct {
+type faultBatch struct {
 	faults []*dueFault
 	// overruns holds the earlier faults that are still active, and that the rule does not let these overlap. A
 	// schedule cannot rule them out, because it does not say how long a restart or a replacement takes.
 	overruns []*dueFault
 }
 
-// groupStrikes divides the faults of one moment into those that strike the nodes of a Region together.
-func groupStrikes(faults Schedule) (groups []Schedule) {
+// groupBatches divides the faults of one moment into those that hit the nodes of a Region together.
+func groupBatches(faults Schedule) (groups []Schedule) {
 	for _, f := range faults {
 		conflicts := func(other Fault) bool { return ClusterOverlaps(other, f) != "" }
 		i := slices.IndexFunc(groups, func(group Schedule) bool {
@@ -51,8 +51,8 @@ func groupStrikes(faults Schedule) (groups []Schedule) {
 	return groups
 }
 
-// admit registers faults that are due together. The caller must pass the result to carryOut.
-func (n *nemesis) admit(rule OverlapRule, faults ...Fault) (s strike) {
+// admit registers faults that are due together. The caller must pass the result to injectBatch.
+func (n *nemesis) admit(rule OverlapRule, faults ...Fault) (s faultBatch) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	for _, earlier := range n.due {
@@ -67,9 +67,9 @@ func (n *nemesis) admit(rule OverlapRule, faults ...Fault) (s strike) {
 	return s
 }
 
-// carryOut injects the faults of a strike, and returns their results once all have been undone. The results are empty
+// injectBatch injects the faults of a batch, and returns their results once all have been undone. The results are empty
 // if ctx ends before they begin.
-func (n *nemesis) carryOut(ctx context.Context, s strike) []Applied {
+func (n *nemesis) injectBatch(ctx context.Context, s faultBatch) []Applied {
 	results := make([]Applied, len(s.faults))
 	reason, displaced := "the load had ended", ""
 	for _, earlier := range s.overruns {
@@ -92,16 +92,16 @@ func (n *nemesis) carryOut(ctx context.Context, s strike) []Applied {
 
 	var injectors []*injector
 	for _, f := range s.faults {
-		injectors = append(injectors, n.aim(ctx, f.Fault))
+		injectors = append(injectors, n.newInjector(ctx, f.Fault))
 	}
 	var wg sync.WaitGroup
 	for i, inj := range injectors {
-		inj.a.Displaced = displaced
+		inj.result.TimingNote = displaced
 		wg.Go(func() {
 			results[i] = inj.run()
 			n.retire(s.faults[i])
 		})
-		if inj.a.Fault.strikesAtOnce() {
+		if inj.result.Fault.takesEffectAtOnce() {
 			<-inj.inEffect
 		}
 	}
@@ -109,8 +109,8 @@ func (n *nemesis) carryOut(ctx context.Context, s strike) []Applied {
 	return results
 }
 
-// strikesAtOnce reports whether the fault takes effect in one quick step.
-func (f Fault) strikesAtOnce() bool {
+// takesEffectAtOnce reports whether the fault takes effect in one quick step.
+func (f Fault) takesEffectAtOnce() bool {
 	return f.stopsProcess() || f.Kind == Isolate || f.spec().Network != ""
 }
 

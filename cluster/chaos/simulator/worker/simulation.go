@@ -27,8 +27,8 @@ import (
 	"github.com/meridian-kms/meridian/region/peer/network/memnet"
 )
 
-// A world is the simulated cluster of one trial, and what has been observed in it.
-type world struct {
+// A simulation is the simulated cluster of one trial, and what has been observed in it.
+type simulation struct {
 	t      *testing.T
 	dir    string
 	job    simulator.Job
@@ -60,13 +60,13 @@ type world struct {
 	situations map[string]int
 }
 
-func newWorld(t *testing.T, dir string, job simulator.Job) *world {
+func newSimulation(t *testing.T, dir string, job simulator.Job) *simulation {
 	log, err := newNodeLog(dir)
 	if err != nil {
 		t.Fatal(err)
 	}
 	load, stopLoad := context.WithCancel(t.Context())
-	w := &world{
+	w := &simulation{
 		load:       load,
 		stopLoad:   stopLoad,
 		began:      time.Now(), // until the cluster has started
@@ -93,7 +93,7 @@ func newWorld(t *testing.T, dir string, job simulator.Job) *world {
 // play starts the simulated cluster, and runs the trial's workload and faults. The result has the
 // checkers' verdicts and counts the rare situations that occurred. For an invalid trial, it has only
 // Rejected.
-func (w *world) play() *simulator.Result {
+func (w *simulation) play() *simulator.Result {
 	trial := w.job.Trial
 	schedule, err := trial.Schedule()
 	if err != nil {
@@ -114,12 +114,12 @@ func (w *world) play() *simulator.Result {
 		Requests:     trial.Requests,
 		Transport:    w.writes.Wrap,
 		Schedule:     schedule,
-		Generated:    !trial.Written,
+		Generated:    !trial.UserSchedule,
 		Lag:          trial.Lag,
-		Plant:        trial.Plant, // injects a fake lost write, to test the checkers
+		Plant:        trial.FakeLostWrite,
 		History:      filepath.Join(w.dir, simulator.RecordingFile),
 		Version:      w.job.Version,
-		Hardware:     w.breakAimed, // injects power, disk and clock faults
+		Hardware:     w.breakAtWrite, // injects power, disk and clock faults
 		BeforeHeal:   w.c.EndCrashes,
 	})
 	if errors.Is(err, operate.ErrUsage) {
@@ -150,9 +150,9 @@ func (w *world) play() *simulator.Result {
 	return &simulator.Result{Report: report, Situations: w.situations, ExitedAt: w.exitedAt}
 }
 
-func (w *world) clusterDir() layout.Dir { return layout.Dir(filepath.Join(w.dir, "cluster")) }
+func (w *simulation) clusterDir() layout.Dir { return layout.Dir(filepath.Join(w.dir, "cluster")) }
 
-func (w *world) start() error {
+func (w *simulation) start() error {
 	w.observeSyncs()
 	trial := w.job.Trial
 	options := bubbletest.Options{
@@ -166,7 +166,7 @@ func (w *world) start() error {
 		OnCrash:     w.crashed,
 		Log:         w.log.logger(),
 	}
-	if trial.Tuning.Rough {
+	if trial.Tuning.TornWrites {
 		options.Rough = bubbletest.NewRough(trial.Seed)
 		options.Rough.OnCrash(w.countCrash)
 	}
@@ -188,7 +188,7 @@ func (w *world) start() error {
 }
 
 // messageDelay returns the delay of a message between Regions, which is zero for all but one in fifty.
-func (w *world) messageDelay() time.Duration {
+func (w *simulation) messageDelay() time.Duration {
 	if longest := time.Duration(w.job.Trial.Tuning.Straggler); longest > 0 && rand.N(50) == 0 {
 		return rand.N(longest)
 	}
@@ -198,7 +198,7 @@ func (w *world) messageDelay() time.Duration {
 // configure prepares a simulated node that is about to start. It applies the test's Raft and storage
 // tuning, gives the node a clock that faults can skew, and hooks its writes to record them and to add
 // disk latency.
-func (w *world) configure(c *node.Config) {
+func (w *simulation) configure(c *node.Config) {
 	tuning, name := w.job.Trial.Tuning, c.Node.Name
 	if n := tuning.SnapshotEvery; n > 0 {
 		c.Snapshots = raftlog.Snapshots{Threshold: n, Trailing: max(n/2, 1), Interval: time.Second}
@@ -238,7 +238,7 @@ func (w *world) configure(c *node.Config) {
 }
 
 // recordRestore notes that a node installs a snapshot, which is part of a rare situation.
-func (w *world) recordRestore(name string) {
+func (w *simulation) recordRestore(name string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.restores = append(w.restores, logLine{at: time.Now(), node: name})

@@ -28,10 +28,10 @@ func TestHardwareFaults(t *testing.T) {
 		t.Fatal(err)
 	}
 	settings := simulator.Settings{Regions: []string{"us-east-1"}, Clients: 2, Pace: time.Second, Schedule: schedule}
-	var w *world
+	var w *simulation
 	defer ignoreLeaks(&w)
 	synctest.Test(t, func(t *testing.T) {
-		w = newWorld(t, nodetest.TempDir(t), simulator.Job{Trial: settings.Trial(1)})
+		w = newSimulation(t, nodetest.TempDir(t), simulator.Job{Trial: settings.Trial(1)})
 		result := w.play()
 		w.log.close()
 		if result.Report == nil {
@@ -67,11 +67,11 @@ func TestNoCrashAfterHeal(t *testing.T) {
 	kmstest.OK(t, err)
 	settings := simulator.Settings{Regions: []string{"us-east-1"}, Clients: 1, Pace: time.Second, Schedule: schedule}
 	trial := settings.Trial(1)
-	trial.Tuning.Rough = true
-	var w *world
+	trial.Tuning.TornWrites = true
+	var w *simulation
 	defer ignoreLeaks(&w)
 	synctest.Test(t, func(t *testing.T) {
-		w = newWorld(t, nodetest.TempDir(t), simulator.Job{Trial: trial})
+		w = newSimulation(t, nodetest.TempDir(t), simulator.Job{Trial: trial})
 		defer w.log.close()
 		if result := w.play(); result.Report == nil {
 			t.Fatal(result.Rejected)

@@ -28,21 +28,21 @@ type result int
 // Results, in the order in which reports list them.
 const (
 	unexplained result = iota // the server failed, and no fault explains that
-	faulted                   // a fault made the request fail
-	abandoned                 // its client gave up early on purpose, and no fault was active
-	early                     // the replica that it needed had not arrived
-	rejected                  // the request or the key's state ruled it out
+	failedByFault
+	abandoned // its client gave up early on purpose, and no fault was active
+	early     // the replica that it needed had not arrived
+	rejected  // the request or the key's state ruled it out
 	succeeded
 	resultCount
 )
 
 var results = [resultCount]report.Cell{
-	unexplained: {Text: "failed without a fault", Status: report.Warn},
-	faulted:     {Text: "failed because of a fault", Status: report.Fail},
-	abandoned:   {Text: "timed out on purpose", Status: report.Muted},
-	early:       {Text: "came before the replica had arrived", Status: report.Muted},
-	rejected:    {Text: "rejected", Status: report.Muted},
-	succeeded:   {Text: "succeeded", Status: report.Pass},
+	unexplained:   {Text: "failed without a fault", Status: report.Warn},
+	failedByFault: {Text: "failed because of a fault", Status: report.Fail},
+	abandoned:     {Text: "timed out on purpose", Status: report.Muted},
+	early:         {Text: "came before the replica had arrived", Status: report.Muted},
+	rejected:      {Text: "rejected", Status: report.Muted},
+	succeeded:     {Text: "succeeded", Status: report.Pass},
 }
 
 // A request is an entry of a recording with its result.
@@ -116,7 +116,7 @@ func classify(h *history.History, faults []Fault) []request {
 // get the requests in order of start time, because it learns from the successful ones which key each
 // ciphertext has and which replicas are still being created.
 func (c *classifier) classify(e *history.Entry) (result, []string) {
-	keyID := cmp.Or(e.Ask.Key, e.Answer.Key, c.keys[e.Ask.Blob]) // from the request, response or ciphertext
+	keyID := cmp.Or(e.Ask.Key, e.Answer.Key, c.keys[e.Ask.Blob])
 	target := replica{keyID, e.Region}
 	if e.Outcome == history.OK {
 		c.observe(e, target)
@@ -128,12 +128,12 @@ func (c *classifier) classify(e *history.Entry) (result, []string) {
 	case e.Outcome == history.OK && !responseLost:
 		return succeeded, nil
 	case e.Injected != "" && !onlyDelayed:
-		return faulted, []string{"injected " + e.Injected}
+		return failedByFault, []string{"injected " + e.Injected}
 	case unavailable(e): // no response, a server error or throttling
 		const anyTime = 0
 		causes := c.causes(e, e.Region, anyTime, func(f Fault) bool { return f.canFail(e) })
 		if len(causes) > 0 {
-			return faulted, causes
+			return failedByFault, causes
 		}
 		if c.timeouts.Ended(e) {
 			return abandoned, nil

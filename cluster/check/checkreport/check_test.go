@@ -42,7 +42,7 @@ func TestCheckShowsEveryRequest(t *testing.T) {
 		},
 		Injected: []history.Entry{{
 			Operation: "Sign", Region: "r", Start: 3, End: 4, Line: 3,
-			Outcome: history.Fault, Code: "ThrottlingException", Injected: "throttle",
+			Outcome: history.Rejected, Code: "ThrottlingException", Injected: "throttle",
 		}},
 	},
 		"No violations", "Skipped: sessions, fresh, decrypts, converged, replicated, isolation, access, logged.",
@@ -88,7 +88,7 @@ func mixedHistory() *history.History {
 		{Text: "begun: r is killed", Kind: "stopped", ID: 1, Place: "r", At: 20e9},
 	}}
 	for i := range int64(300) {
-		e := history.Entry{Operation: "ListKeys", Region: "r", Start: i * 1e8, End: i*1e8 + 1, Outcome: history.Fault}
+		e := history.Entry{Operation: "ListKeys", Region: "r", Start: i * 1e8, End: i*1e8 + 1, Outcome: history.Rejected}
 		switch i % 3 {
 		case 0:
 			e.Outcome = history.OK
@@ -196,8 +196,8 @@ func TestWorstResultIsTheVerdict(t *testing.T) {
 	}
 }
 
-func TestUnjudgedRequestsAreExplained(t *testing.T) {
-	c := &clients.Coverage{Answered: 9, Judged: 7, Unjudged: []clients.Unjudged{{Reason: "no model", Requests: 2}}}
+func TestSkippedRequestsAreExplained(t *testing.T) {
+	c := &clients.Coverage{Completed: 9, Judged: 7, Skipped: []clients.SkipCount{{Reason: "no model", Requests: 2}}}
 	verdicts := []clients.Verdict{{Judge: "logs"}, {Judge: "linearizable", Coverage: c}}
 	if got := NewPage("Test", verdicts).Summary; !strings.Contains(got, "judged 7 of the 9 requests") {
 		t.Errorf("the summary is %q", got)

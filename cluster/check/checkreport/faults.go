@@ -19,8 +19,8 @@ import (
 // maxLanes is the number of different faults above which a timeline groups them by kind.
 const maxLanes = 16
 
-// begun is the prefix of a mark that begins a fault.
-const begun = "begun: "
+// beginPrefix is the prefix of a mark that begins a fault.
+const beginPrefix = "begun: "
 
 // A Fault is an injected fault or an operator action, and the period in which it was active.
 type Fault struct {
@@ -62,7 +62,7 @@ func faultsOf(h *history.History, end int64) (shown, causes []Fault) {
 			continue
 		}
 		f := Fault{
-			Text:   abbreviate(strings.TrimPrefix(m.Text, begun)),
+			Text:   abbreviate(strings.TrimPrefix(m.Text, beginPrefix)),
 			Begin:  m.At,
 			End:    max(m.At, min(m.Until, end)),
 			Kind:   fault.Kind(m.Kind),

@@ -179,18 +179,18 @@ func TestCauses(t *testing.T) {
 		op, region, code string
 		want             result
 	}{
-		{"during the fault", killed, 15, "Decrypt", "a", internal, faulted},
-		{"during the election after it", killed, 24, "Decrypt", "a", internal, faulted},
+		{"during the fault", killed, 15, "Decrypt", "a", internal, failedByFault},
+		{"during the election after it", killed, 24, "Decrypt", "a", internal, failedByFault},
 		{"long after it", killed, 26, "Decrypt", "a", internal, unexplained},
 		{"before it", killed, 9, "Decrypt", "a", internal, unexplained},
 		{"a read in another Region", killed, 15, "Decrypt", "b", internal, unexplained},
-		{"a write that needs the Region", killed, 15, "ReplicateKey", "b", internal, faulted},
+		{"a write that needs the Region", killed, 15, "ReplicateKey", "b", internal, failedByFault},
 		{"a read during a partition", partition, 15, "Decrypt", "a", internal, unexplained},
-		{"a write during a partition", partition, 15, "ReplicateKey", "a", internal, faulted},
-		{"a rule", rule, 15, "Decrypt", "a", "ServiceUnavailable", faulted},
+		{"a write during a partition", partition, 15, "ReplicateKey", "a", internal, failedByFault},
+		{"a rule", rule, 15, "Decrypt", "a", "ServiceUnavailable", failedByFault},
 		{"another Region's rule", rule, 15, "ReplicateKey", "b", internal, unexplained},
 		{"lag fails nothing", lag, 15, "Decrypt", "a", internal, unexplained},
-		{"quotas throttle", quotas, 15, "Decrypt", "a", "ThrottlingException", faulted},
+		{"quotas throttle", quotas, 15, "Decrypt", "a", "ThrottlingException", failedByFault},
 		{"quotas only throttle", quotas, 15, "Decrypt", "a", internal, unexplained},
 		{"a disabled key", killed, 15, "Decrypt", "a", "DisabledException", rejected},
 		{"a replica that a partition delays", partition, 15, "Decrypt", "b", notFound, early},
@@ -210,8 +210,8 @@ func TestCauses(t *testing.T) {
 		c.fault.End = 20 * second
 		key := history.Request{Key: "mrk-1"}
 		h := &history.History{}
-		succeed := func(op, region string, ask history.Request, answer history.Response) {
-			e := history.Entry{Operation: op, Region: region, Outcome: history.OK, Ask: ask, Answer: answer}
+		succeed := func(op, region string, request history.Request, response history.Response) {
+			e := history.Entry{Operation: op, Region: region, Outcome: history.OK, Ask: request, Answer: response}
 			if region != "early" {
 				e.Start, e.End = 9*second, 9*second+second/2
 			}
@@ -232,10 +232,10 @@ func TestCauses(t *testing.T) {
 		}
 		h.Entries = append(h.Entries, history.Entry{
 			Operation: c.op, Region: c.region, Start: c.at * second, End: c.at * second,
-			Outcome: history.Fault, Code: c.code, Ask: key,
+			Outcome: history.Rejected, Code: c.code, Ask: key,
 		})
 		got := classify(h, []Fault{c.fault})[len(h.Entries)-1]
-		wantBlame := c.want == faulted || (c.want == early && c.fault.Region == "")
+		wantBlame := c.want == failedByFault || (c.want == early && c.fault.Region == "")
 		if got.result != c.want || slices.Contains(got.causes, c.fault.Text) != wantBlame {
 			t.Errorf("%s: %s %q, want %s", c.name, results[got.result].Text, got.causes, results[c.want].Text)
 		}
@@ -262,7 +262,7 @@ func TestLostResponseIsAFailure(t *testing.T) {
 	all := NewRequests(&history.History{Entries: []history.Entry{
 		{Outcome: history.OK, Injected: "lost-response"},
 		{Outcome: history.OK, Injected: "latency"},
-		{Outcome: history.Fault, Code: "DisabledException", Injected: "latency"},
+		{Outcome: history.Rejected, Code: "DisabledException", Injected: "latency"},
 		{Outcome: history.Unknown},
 	}})
 	if got := all.Summary(); !strings.HasSuffix(got, "1 succeeded. Of the failures, 1 may have taken effect.") {

@@ -47,7 +47,7 @@ func (r *Requests) Plots(more ...report.Lane) []report.Block {
 			stack.Plots = append(stack.Plots, report.Plot{Y: report.Axis{Title: title}, Series: series})
 		}
 	}
-	failed := slices.Concat(r.byResult[unexplained], r.byResult[faulted])
+	failed := slices.Concat(r.byResult[unexplained], r.byResult[failedByFault])
 	addRates("Failures per second, without rejections", failed, func(r request) string { return errorName(r.Entry) })
 	addRates("Successes per second, by Region", r.byResult[succeeded], func(r request) string { return r.Region })
 

@@ -80,7 +80,7 @@ func (r *Requests) Summary() string {
 
 // Failures returns a table of the requests that failed, for each kind of cause.
 func (r *Requests) Failures() (blocks []report.Block) {
-	for _, result := range []result{unexplained, faulted, abandoned} {
+	for _, result := range []result{unexplained, failedByFault, abandoned} {
 		if requests := r.byResult[result]; len(requests) > 0 {
 			caption := view.Count(len(requests), "request") + " " + results[result].Text
 			blocks = append(blocks, errorTable(caption, requests))
@@ -110,7 +110,8 @@ func (r *Requests) Rejections() []report.Block {
 
 // FailureList returns a collapsed list of the requests in [Requests.Failures], if there are any.
 func (r *Requests) FailureList() []report.Block {
-	failed := slices.Concat(r.byResult[unexplained], r.byResult[faulted], r.byResult[abandoned], r.byResult[early])
+	by := r.byResult
+	failed := slices.Concat(by[unexplained], by[failedByFault], by[abandoned], by[early])
 	return collapsedList("Each request that failed", failed)
 }
 

@@ -34,11 +34,11 @@ func violation(v clients.Verdict, faults []Fault) []report.Block {
 		window.End = max(window.End, e.End)
 	}
 
-	drawn := requests[:min(len(requests), maxTimeline)]
+	shown := requests[:min(len(requests), maxTimeline)]
 	timeline := report.Plot{
 		Title: truncated("Each request from start to response", maxTimeline, len(requests)),
 		X:     report.Axis{Title: "Time since the first request (ms)"},
-		Lanes: slices.Concat(window.activeLanes(faults), requestLanes(drawn, window.Begin, time.Millisecond)),
+		Lanes: slices.Concat(window.activeLanes(faults), requestLanes(shown, window.Begin, time.Millisecond)),
 	}
 	return []report.Block{facts, timeline, requestTable("Conflicting requests", requests)}
 }

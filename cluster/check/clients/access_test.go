@@ -39,7 +39,7 @@ func grantEncrypt(s server) (key string) {
 }
 
 func TestDelayedGrantIsExcused(t *testing.T) {
-	runPlanted(t, setup{flags: []string{"--grant-delay", "1m"}}, map[string]plantedCase{
+	runEdited(t, setup{flags: []string{"--grant-delay", "1m"}}, map[string]editedCase{
 		"a denied grantee": {func(s server) {
 			key := grantEncrypt(s)
 			s.as(otherAccount).encrypt(kmsapi.AccessDeniedException, arnOf(key))
@@ -54,27 +54,27 @@ func TestAccess(t *testing.T) {
 	}
 	const denied = kmsapi.AccessDeniedException
 	root := rootOf(history.DefaultAccount)
-	runPlanted(t, setup{}, map[string]plantedCase{
+	runEdited(t, setup{}, map[string]editedCase{
 		"a replaced policy": {func(s server) {
 			key, _ := s.create(input{})
 			s.putPolicy(key, statement("Allow", otherAccount, "kms:Enc*"))
 			s.as(otherAccount).encrypt("", arnOf(key))
 			s.putPolicy(key, statement("Allow", otherAccount, "kms:Decrypt"))
 			s.as(otherAccount).encrypt(denied, arnOf(key))
-		}, repeatAnswer, `222222222222 was authorized for kms:Encrypt .* nor a grant allowed it \(lines 5, 6\)`},
+		}, repeatResponse, `222222222222 was authorized for kms:Encrypt .* nor a grant allowed it \(lines 5, 6\)`},
 		"an explicit deny": {func(s server) {
 			key, _ := s.create(input{})
 			s.encrypt("", key)
 			s.putPolicy(key, statement("Deny", root, "kms:encrypt"))
 			s.encrypt(denied, key)
-		}, repeatAnswer, "the key policy denied it"},
+		}, repeatResponse, "the key policy denied it"},
 		"a policy that authorizes itself": {func(s server) {
 			key, _ := s.create(input{})
 			locked := `{"Statement":[` + statement("Allow", root, "kms:Get*") + `]}`
 			s.ok(east, "PutKeyPolicy", input{"KeyId": key, "Policy": locked, "BypassPolicyLockoutSafetyCheck": true})
 			open := `{"Statement":[` + statement("Allow", root, "kms:*") + `]}`
 			s.want(denied, east, "PutKeyPolicy", input{"KeyId": key, "Policy": open})
-		}, repeatAnswer, "authorized for kms:PutKeyPolicy"},
+		}, repeatResponse, "authorized for kms:PutKeyPolicy"},
 		"a revoked grant": {func(s server) {
 			key, _ := s.create(input{})
 			in := input{"KeyId": key, "GranteePrincipal": rootOf(otherAccount), "Operations": []string{"Encrypt"}}
@@ -82,7 +82,7 @@ func TestAccess(t *testing.T) {
 			s.as(otherAccount).encrypt("", arnOf(key))
 			s.ok(east, "RevokeGrant", input{"KeyId": key, "GrantId": grant})
 			s.as(otherAccount).encrypt(denied, arnOf(key))
-		}, repeatAnswer, `its grant had been removed \(lines 2, 3, 5, 6\)`},
+		}, repeatResponse, `its grant had been removed \(lines 2, 3, 5, 6\)`},
 		"a denied grantee": {useGrant, failLast(denied), `and a grant allowed it \(lines 2, 3, 4\)`},
 		"a denied grantee that read an older state": {
 			useGrant, both(failLast(denied), editLast(func(e *history.Entry) { e.Level = "eventual" })),
@@ -117,7 +117,7 @@ func TestAccess(t *testing.T) {
 			s.encrypt("", key)
 			s.putPolicy(key, statement("Deny", root, "kms:Encrypt"))
 			s.encrypt(denied, key)
-		}, both(repeatAnswer, editLast(func(e *history.Entry) { e.Level = "eventual" })), "converged +unjudged"},
+		}, both(repeatResponse, editLast(func(e *history.Entry) { e.Level = "eventual" })), "converged +unjudged"},
 		"a condition": {func(s server) {
 			key, _ := s.create(input{})
 			condition := `,"Condition":{"StringEquals":{"kms:CallerAccount":"` + otherAccount + `"}}}`
@@ -151,20 +151,20 @@ accounts:
 		s.key = aws.Credentials{AccessKeyID: "AKIAALICEEXAMPLE0001", SecretAccessKey: "alices-secret"}
 		return s
 	}
-	runPlanted(t, setup{flags: []string{"--identity", file}}, map[string]plantedCase{
+	runEdited(t, setup{flags: []string{"--identity", file}}, map[string]editedCase{
 		"a denied user": {func(s server) {
 			key, _ := s.create(input{})
 			asAlice(s).encrypt("", key)
 			s.putPolicy(key, statement("Deny", alice, "kms:Encrypt"))
 			s.encrypt("", key)
 			asAlice(s).encrypt(kmsapi.AccessDeniedException, key)
-		}, repeatAnswer, "user/alice was authorized"},
+		}, repeatResponse, "user/alice was authorized"},
 		"another account, without a share": {
 			func(s server) {
 				key, _ := s.create(input{})
 				s.encrypt("", key)
 				s.as(otherAccount).encrypt(kmsapi.AccessDeniedException, arnOf(key))
-			}, both(repeatAnswer, editLast(func(e *history.Entry) { e.Answer.Owner = history.DefaultAccount })),
+			}, both(repeatResponse, editLast(func(e *history.Entry) { e.Answer.Owner = history.DefaultAccount })),
 			"neither the key policy nor a grant",
 		},
 		"a denial that an IAM policy may explain": {func(s server) {
@@ -175,7 +175,7 @@ accounts:
 }
 
 func TestSoftAuthorizationIsExempt(t *testing.T) {
-	runPlanted(t, setup{flags: []string{"--authorization", "soft"}}, map[string]plantedCase{
+	runEdited(t, setup{flags: []string{"--authorization", "soft"}}, map[string]editedCase{
 		"an explicit deny": {func(s server) {
 			key, _ := s.create(input{})
 			s.putPolicy(key, statement("Deny", "*", "kms:*crypt"), statement("Deny", otherAccount, "kms:DisableKey"))

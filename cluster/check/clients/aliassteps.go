@@ -121,7 +121,7 @@ func (a *analysis) lookup(r *request) (*object, step) {
 		r.skip(ambiguousName)
 		return nil, s
 	case anyOverlaps(a.aliasLag, s.interval):
-		s.floor = always
+		s.freshFrom = always
 		s.delayed = true
 	}
 	return a.alias(account, r.Region, r.Ask.Alias), s
@@ -153,9 +153,9 @@ func isStateError(r *request) bool {
 // addIndirectSteps adds the errors that name neither their alias nor their key, if the other
 // requests leave only one possibility.
 func (a *analysis) addIndirectSteps(r *request) {
-	window := interval{r.floor, r.End}
+	window := interval{r.freshFrom, r.End}
 	switch {
-	case r.Ask.Alias == "" || r.Outcome != history.Fault:
+	case r.Ask.Alias == "" || r.Outcome != history.Rejected:
 	case r.Operation == "UpdateAlias" && r.Code == kmsapi.NotFoundException:
 		o := a.alias(r.account(), r.Region, r.Ask.Alias)
 		namesTarget := r.key != nil && !a.anyClient && !a.mayRejectName(r)
@@ -168,7 +168,7 @@ func (a *analysis) addIndirectSteps(r *request) {
 			return
 		}
 		account, _ := r.scope()
-		target, ok := o.onlyValue(interval{s.floor, r.End})
+		target, ok := o.onlyValue(interval{s.freshFrom, r.End})
 		if m := a.known(account, r.Region, target); ok && m != nil {
 			a.addError(r, m)
 		}

@@ -231,7 +231,7 @@ func (a *analysis) index() {
 // resolve returns the key that a request is about, or nil if the request and its response do not say.
 func (a *analysis) resolve(r *request) *member {
 	if r.showsKey() {
-		return a.answered(r)
+		return a.responseKey(r)
 	}
 	if created := a.grantTokens[r.Ask.Token]; created != nil && created.Region == r.Region {
 		return a.resolve(created)
@@ -252,8 +252,8 @@ func (a *analysis) resolve(r *request) *member {
 	return nil
 }
 
-// answered returns the key that a successful response names.
-func (a *analysis) answered(r *request) *member {
+// responseKey returns the key that a successful response names.
+func (a *analysis) responseKey(r *request) *member {
 	return a.member(cmp.Or(r.Answer.Owner, r.account()), r.Region, r.Answer.Key)
 }
 
@@ -264,7 +264,8 @@ func (a *analysis) decryptingKey(r *request) *member {
 		return a.member(account, r.Region, r.Ask.Key)
 	}
 	source := a.sourceKey(r)
-	mayBeOther := r.Ask.Key+r.Ask.Alias != "" && (r.Ask.DryRun || !a.isSymmetric(r)) // a dry run can ignore it
+	namesKey := r.Ask.Key+r.Ask.Alias != ""
+	mayBeOther := namesKey && (r.Ask.DryRun || !a.isSymmetric(r)) // a dry run can ignore it
 	if source == nil || mayBeOther || r.Code == kmsapi.NotFoundException {
 		r.skip("the key of the ciphertext is unknown")
 		return nil
@@ -287,7 +288,8 @@ func (a *analysis) sourceKey(r *request) *member {
 // isSymmetric reports whether r is known to decrypt a symmetric ciphertext as such.
 func (a *analysis) isSymmetric(r *request) bool {
 	origin := a.origins[r.Ask.Blob]
-	return a.detailed && origin != nil && origin.Operation != "ReEncrypt" && origin.Ask.Algorithm+r.Ask.Algorithm == ""
+	return a.detailed && origin != nil && origin.Operation != "ReEncrypt" &&
+		origin.Ask.Algorithm+r.Ask.Algorithm == ""
 }
 
 // attach notes that r is about key m, which may be nil.
@@ -310,7 +312,7 @@ func (a *analysis) attach(r *request, m *member) {
 	if material := r.currentMaterial(); material != "" && r.showsKey() {
 		m.currentSince[material] = cmp.Or(m.currentSince[material], r.End)
 	}
-	if !f.multi || r.Outcome == history.Fault {
+	if !f.multi || r.Outcome == history.Rejected {
 		return
 	}
 	for _, region := range append([]string{r.Ask.ToRegion, r.Answer.Primary}, r.Answer.Replicas...) {

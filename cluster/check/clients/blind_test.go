@@ -42,7 +42,7 @@ var editors = map[string]func(d dice, h *history.History, i int, e *history.Entr
 	},
 	"another error": func(d dice, h *history.History, _ int, e *history.Entry) bool {
 		e.Code = oneOf(d, h.Entries...).Code
-		return e.Outcome == history.Fault && e.Code != ""
+		return e.Outcome == history.Rejected && e.Code != ""
 	},
 	"another key": func(d dice, h *history.History, _ int, e *history.Entry) bool {
 		had := e.Answer.Key != ""
@@ -64,7 +64,7 @@ var editors = map[string]func(d dice, h *history.History, i int, e *history.Entr
 	},
 	"a failure turned into a success": func(d dice, h *history.History, _ int, e *history.Entry) bool {
 		model := oneOf(d, h.Entries...)
-		applies := e.Outcome == history.Fault && model.Outcome == history.OK && model.Operation == e.Operation &&
+		applies := e.Outcome == history.Rejected && model.Outcome == history.OK && model.Operation == e.Operation &&
 			model.Ask.Key+model.Ask.Alias == e.Ask.Key+e.Ask.Alias
 		e.Outcome = history.OK
 		e.Code = ""
@@ -259,11 +259,11 @@ func isUnobserved(e edit) bool {
 	}
 	for _, x := range e.h.Entries[e.index+1:] {
 		reads := slices.Contains(dropped.readers, x.Operation) || (isAlias && x.Ask.Alias == dropped.property)
-		isAnswered := x.Outcome == history.OK || x.Code == kmsapi.DisabledException
+		hasResponse := x.Outcome == history.OK || x.Code == kmsapi.DisabledException
 		if _, overwrites := sameProperty(&x); overwrites {
 			return true
 		}
-		if reads && isAnswered && concerns(&x) {
+		if reads && hasResponse && concerns(&x) {
 			return false
 		}
 	}

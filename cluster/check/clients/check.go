@@ -19,7 +19,7 @@ type Options struct {
 	Search time.Duration
 }
 
-// A Verdict is the result of one checker, whose name is in the Judge field.
+// A Verdict is the result of one checker, whose name is in the Checker field.
 type Verdict struct {
 	Judge     string          `json:"judge"`
 	Checked   int             `json:"checked"`             // number of items checked
@@ -53,17 +53,17 @@ type WriteCount struct {
 
 // Coverage says how many of a history's responses the checkers compared with their model.
 type Coverage struct {
-	Answered int        `json:"answered"` // requests whose outcome is known
-	Judged   int        `json:"judged"`
-	Unjudged []Unjudged `json:"unjudged,omitempty"` // the others, with the commonest reason first
-	Notes    []string   `json:"notes,omitempty"`    // which files were checked, and what they lack
+	Completed int         `json:"answered"` // requests whose outcome is known
+	Judged    int         `json:"judged"`
+	Skipped   []SkipCount `json:"unjudged,omitempty"` // the others, with the commonest reason first
+	Notes     []string    `json:"notes,omitempty"`    // which files were checked, and what they lack
 
 	Bypassed uint64   `json:"bypassed,omitempty"` // requests that went to a node's own port, and were not recorded
 	Caveats  []string `json:"caveats,omitempty"`  // which state of the keys was not judged
 }
 
-// Unjudged counts the requests that were not judged for one reason.
-type Unjudged struct {
+// SkipCount counts the requests that were not checked for one reason.
+type SkipCount struct {
 	Reason   string `json:"reason"`
 	Requests int    `json:"requests"`
 }
@@ -80,13 +80,13 @@ func Summary(verdicts []Verdict) string {
 		for _, note := range c.Notes {
 			escape.Fprintf(&b, "%s\n", note)
 		}
-		escape.Fprintf(&b, "judged %d of %d answered calls", c.Judged, c.Answered)
-		if c.Answered > 0 {
-			permille := 1000 * c.Judged / c.Answered // rounds down, so that 100% means all
+		escape.Fprintf(&b, "judged %d of %d answered calls", c.Judged, c.Completed)
+		if c.Completed > 0 {
+			permille := 1000 * c.Judged / c.Completed // rounds down, so that 100% means all
 			escape.Fprintf(&b, " (%d.%d%%)", permille/10, permille%10)
 		}
 		b.WriteByte('\n')
-		for _, u := range c.Unjudged {
+		for _, u := range c.Skipped {
 			escape.Fprintf(&b, "    %d unjudged: %s\n", u.Requests, u.Reason)
 		}
 		switch {
@@ -134,8 +134,8 @@ func summarizeWrites(b *strings.Builder, counts []WriteCount) {
 // OK reports whether the check was conclusive and found no violation.
 func (v Verdict) OK() bool { return v.Violation == "" && v.Undecided == "" }
 
-// Word returns "ok", "VIOLATED", "undecided", or "unjudged" if the checker had nothing to check.
-func (v Verdict) Word() string {
+// Result returns "ok", "VIOLATED", "undecided", or "unjudged" if the checker had nothing to check.
+func (v Verdict) Result() string {
 	switch {
 	case v.Violation != "":
 		return "VIOLATED"
@@ -150,7 +150,7 @@ func (v Verdict) Word() string {
 // String formats the verdict as multi-line text, including its notes and counterexample.
 func (v Verdict) String() string {
 	var b strings.Builder
-	escape.Fprintf(&b, "%-13s %-9s %7d %s", v.Judge, v.Word(), v.Checked, cmp.Or(v.Unit, "calls"))
+	escape.Fprintf(&b, "%-13s %-9s %7d %s", v.Judge, v.Result(), v.Checked, cmp.Or(v.Unit, "calls"))
 	for _, text := range []string{v.Violation, v.Undecided} {
 		if text != "" {
 			escape.Fprintf(&b, "\n    %s", text)

@@ -52,7 +52,7 @@ func TestInjectedAnomalies(t *testing.T) {
 	replica := func(op string, start int64, code string) history.Entry {
 		e := call("y", us, "strong", op, start, start+1, history.Request{Key: "mrk-new"}, history.Response{Key: "mrk-new", State: stateEnabled, MultiRegion: true})
 		if code != "" {
-			e.Outcome, e.Code, e.Answer = history.Fault, code, history.Response{}
+			e.Outcome, e.Code, e.Answer = history.Rejected, code, history.Response{}
 		}
 		return e
 	}
@@ -121,7 +121,7 @@ func call(client, region, level, op string, start, end int64, request history.Re
 
 // withTokens sets the session tokens that a request sent and received.
 func withTokens(e history.Entry, sent, given string) history.Entry {
-	e.After, e.Session = sent, given
+	e.SentToken, e.Session = sent, given
 	return e
 }
 
@@ -138,7 +138,7 @@ func TestCheckers(t *testing.T) {
 	decrypt := call("b", eu, "", "Decrypt", 7, 8, history.Request{Blob: "b"}, history.Response{Key: "k", Plain: "p"})
 	other, unrecognised := decrypt, decrypt
 	other.Answer.Plain = "q"
-	unrecognised.Outcome, unrecognised.Code = history.Fault, "InvalidCiphertextException"
+	unrecognised.Outcome, unrecognised.Code = history.Rejected, "InvalidCiphertextException"
 	member := func(region, primary string, at int64) history.Entry {
 		return call("a", region, "", "DescribeKey", at, at+1, history.Request{Key: "m"},
 			history.Response{Key: "m", State: stateEnabled, MultiRegion: true, Primary: primary, Replicas: []string{eu}})
@@ -160,10 +160,10 @@ func TestCheckers(t *testing.T) {
 	}
 
 	for _, c := range []struct {
-		name  string
-		judge func(*history.History) Verdict
-		h     *history.History
-		want  string // substring of the expected violation; empty for none
+		name    string
+		checker func(*history.History) Verdict
+		h       *history.History
+		want    string // substring of the expected violation; empty for none
 	}{
 		{"a client reads its own write", Sessions, historyOf(make1, write2, read("a", "session", 5, "two")), ""},
 		{"a client misses its own write", Sessions, historyOf(make1, write2, read("a", "session", 5, "one")), "went back"},
@@ -197,7 +197,7 @@ func TestCheckers(t *testing.T) {
 		{"another Region still has the material", Converged, enabledAt(11), "although eu-west-1 can use it"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			v := c.judge(c.h)
+			v := c.checker(c.h)
 			if (v.Violation == "") != (c.want == "") || !strings.Contains(v.Violation, c.want) {
 				t.Errorf("violation %q, want %q", v.Violation, c.want)
 			}
@@ -283,7 +283,7 @@ func TestStaleReadAtPrimaryWithUnknownStart(t *testing.T) {
 	}
 }
 
-func TestUnknownPrimaryIsJudgedAfterConvergence(t *testing.T) {
+func TestUnknownPrimaryIsCheckedAfterConvergence(t *testing.T) {
 	const us, eu = "us-east-1", "eu-west-1"
 	key := history.Request{Key: "mrk-1"}
 	shows := func(region, state, primary string) history.Entry {

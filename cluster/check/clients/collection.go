@@ -17,7 +17,7 @@ type collection struct {
 	unfinished map[string]listing
 	// absent returns the step of a complete list for an object that it omits.
 	absent func(step) step
-	owner  *member // set for tags and grants, which begin anew with each birth of their key
+	owner  *member // set for tags and grants, which begin anew with each creation of their key
 }
 
 type collectionID struct {
@@ -63,17 +63,17 @@ func (c *collection) include(name string, o *object) {
 // addList notes that a response showed the named items. If it completes a list, it shows that the
 // others are absent. A marker is the position of a page's last item, so no item can appear twice.
 func (a *analysis) addList(c *collection, r *request, names []string) {
-	r.judged = true
+	r.checked = true
 	l := listing{step: stepOf(r), shown: map[string]*request{}}
 	if r.laterPage {
 		earlier, ok := c.unfinished[r.Ask.Marker]
-		if !ok || earlier.req.level != r.level || earlier.req.After != r.After {
+		if !ok || earlier.req.level != r.level || earlier.req.SentToken != r.SentToken {
 			return
 		}
 		delete(c.unfinished, r.Ask.Marker)
 		l.shown = earlier.shown
 		l.start = min(l.start, earlier.start)
-		l.floor = min(l.floor, earlier.floor)
+		l.freshFrom = min(l.freshFrom, earlier.freshFrom)
 	}
 	for _, name := range names {
 		if earlier := l.shown[name]; earlier != nil && name != "" {
@@ -133,18 +133,18 @@ func (c *collection) addFirstValues(name string, o *object) {
 	if c.owner == nil {
 		return
 	}
-	for _, birth := range c.owner.births {
+	for _, creation := range c.owner.creations {
 		first := unset
-		if change := birth.req.Ask.Tags; change != nil && c.kind == "tags" {
+		if change := creation.req.Ask.Tags; change != nil && c.kind == "tags" {
 			if value, ok := change.Set[name]; ok {
 				first = value
 			}
 		}
-		o.add(birth.ofRegister(first))
+		o.add(creation.ofRegister(first))
 	}
 }
 
-// ofRegister returns a birth of a key as a write to one of its registers. No request can use them
+// ofRegister returns a creation of a key as a write to one of its registers. No request can use them
 // before a replica has arrived, so the write can be placed within the ReplicateKey.
 func (s step) ofRegister(value string) step {
 	s.end = s.req.End
@@ -162,7 +162,7 @@ func (c *collection) addOmissions(name string, o *object, own []*step, lists []l
 	next := 0
 	for _, s := range own {
 		from := countWhile(lists, func(l listing) bool { return l.latestEnd < s.start })
-		to := countWhile(lists, func(l listing) bool { return l.freshFrom() <= s.end })
+		to := countWhile(lists, func(l listing) bool { return l.upToDateFrom() <= s.end })
 		if s.end == never {
 			to = from
 		}
@@ -175,12 +175,12 @@ func (c *collection) addOmissions(name string, o *object, own []*step, lists []l
 	}
 }
 
-// freshFrom returns a time from which the list is expected to be up to date.
-func (l listing) freshFrom() int64 {
-	if l.floor == always {
+// upToDateFrom returns a time from which the list is expected to be up to date.
+func (l listing) upToDateFrom() int64 {
+	if l.freshFrom == always {
 		return l.start
 	}
-	return l.floor
+	return l.freshFrom
 }
 
 func sortedKeys[V any](m map[string]V) []string { return slices.Sorted(maps.Keys(m)) }

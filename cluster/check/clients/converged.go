@@ -15,10 +15,10 @@ func (a *analysis) checkConverged(f *family) {
 	if !f.multi {
 		return
 	}
-	for i, quiet := range f.quiets {
+	for i, quiet := range f.quietMarks {
 		stable := interval{quiet.At, a.nextChange(f, quiet.At)}
-		if i+1 < len(f.quiets) {
-			stable.end = min(stable.end, f.quiets[i+1].At)
+		if i+1 < len(f.quietMarks) {
+			stable.end = min(stable.end, f.quietMarks[i+1].At)
 		}
 		var firstDescribe, firstRotationStatus *request
 		var absences []*request
@@ -38,7 +38,7 @@ func (a *analysis) checkConverged(f *family) {
 			default:
 				continue
 			}
-			r.judged = true
+			r.checked = true
 			a.countOnce(converged, r)
 		}
 		for _, r := range absences {
@@ -118,7 +118,7 @@ func (a *analysis) mayRotateAfter(f *family, t int64, materials ...string) bool 
 		return false
 	}
 	return slices.ContainsFunc(materials, func(material string) bool {
-		seenBefore := func(s sighting) bool { return s.material == material && s.req.End < t }
+		seenBefore := func(s materialRead) bool { return s.material == material && s.req.End < t }
 		return !slices.ContainsFunc(f.materials, seenBefore)
 	})
 }

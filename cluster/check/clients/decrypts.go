@@ -38,7 +38,7 @@ func (a *analysis) checkDecrypts() {
 		default:
 			a.report(decrypts, rejection, origin, r)
 		}
-		r.judged = true
+		r.checked = true
 		a.counts[decrypts]++
 	}
 }
@@ -62,7 +62,7 @@ func (a *analysis) describeRejection(origin, r *request) string {
 // mayAwaitMaterial reports whether a takeover may have kept the material of origin from reaching the Region of r.
 func (a *analysis) mayAwaitMaterial(origin, r *request) bool {
 	f := origin.key.family
-	return r.Region != origin.Region && r.End >= f.guaranteedUntil && r.floor < a.rejoinedAt(f, r.End)
+	return r.Region != origin.Region && r.End >= f.guaranteedUntil && r.freshFrom < a.rejoinedAt(f, r.End)
 }
 
 // rejoinedAt returns when the Regions had converged after all takeovers of the key that began by time t, or never.
@@ -73,7 +73,7 @@ func (a *analysis) rejoinedAt(f *family, t int64) int64 {
 			lastTakeover = max(lastTakeover, mark.Until)
 		}
 	}
-	for _, quiet := range f.quiets {
+	for _, quiet := range f.quietMarks {
 		// A Region that was declared lost cannot rejoin while it is stopped or cut off.
 		if quiet.Since >= lastTakeover && !anyOverlaps(a.disruptions, interval{quiet.At, quiet.At}) {
 			return quiet.At
@@ -86,7 +86,7 @@ func (a *analysis) rejoinedAt(f *family, t int64) int64 {
 func (a *analysis) materialSurvived(origin, r *request) bool {
 	f := origin.key.family
 	rejoined := a.rejoinedAt(f, r.End)
-	if r.floor < rejoined {
+	if r.freshFrom < rejoined {
 		return false
 	}
 	if !f.mayImport && origin.End < f.guaranteedUntil { // every Region had it before the first takeover
@@ -94,8 +94,8 @@ func (a *analysis) materialSurvived(origin, r *request) bool {
 	}
 	return slices.ContainsFunc(f.requests, func(use *request) bool {
 		usesMaterial := use == origin || a.origins[cmp.Or(use.Ask.Blob, use.Ask.Signature)] == origin
-		mayBeReimported := f.mayImport && use.End >= r.floor
-		return usesMaterial && use.ok() && use.floor >= rejoined && use.End < f.restored && !mayBeReimported
+		mayBeReimported := f.mayImport && use.End >= r.freshFrom
+		return usesMaterial && use.ok() && use.freshFrom >= rejoined && use.End < f.restored && !mayBeReimported
 	})
 }
 

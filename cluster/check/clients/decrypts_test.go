@@ -39,7 +39,7 @@ func TestRejectedCiphertextAfterTakeover(t *testing.T) {
 
 	const invalid = kmsapi.InvalidCiphertextException
 	const violation, waiting = "rejected a valid ciphertext", "1 unjudged: after a takeover, a Region may lack"
-	runPlanted(t, setup{}, map[string]plantedCase{
+	runEdited(t, setup{}, map[string]editedCase{
 		"before convergence": {func(s server) {
 			s.want(invalid, west, "Decrypt", diverge(s, create(s)))
 		}, nil, waiting},

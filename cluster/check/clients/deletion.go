@@ -14,9 +14,9 @@ func (a *analysis) findDeletionDates(m *member) {
 	unknown := &deadline{earliest: a.reached(0, shortestPeriod)} // set by a request that the history lacks
 	var initial *deadline
 	switch {
-	case m.startsDoomed() && m.start.details().Deletion != 0:
+	case m.startsDeleting() && m.start.details().Deletion != 0:
 		initial = a.deadlineOn(m.start.details().Deletion, m.start, m.start)
-	case m.startsDoomed(), f.origin() == nil:
+	case m.startsDeleting(), f.origin() == nil:
 		initial = unknown
 	}
 	cancellations := m.writesIn("CancelKeyDeletion")
@@ -25,7 +25,7 @@ func (a *analysis) findDeletionDates(m *member) {
 		settings = append(settings, setting{step: stepOf(r)})
 	}
 	m.deletionDue = never
-	if m.startsDoomed() {
+	if m.startsDeleting() {
 		m.deletionDue = initial.earliest
 	}
 	for _, r := range m.writesIn("ScheduleKeyDeletion") {
@@ -41,7 +41,7 @@ func (a *analysis) findDeletionDates(m *member) {
 	}
 	// A key from before the history may be about to be deleted, unless a response shows otherwise. After
 	// a ReplicateKey, that response may be about a new replica.
-	if f.origin() == nil && (len(m.replications()) > 0 || !slices.ContainsFunc(f.requests, m.isNotDoomedIn)) {
+	if f.origin() == nil && (len(m.replications()) > 0 || !slices.ContainsFunc(f.requests, m.isNotDeletingIn)) {
 		m.deletionDue = always
 	}
 	m.deletable = min(m.deletionDue, f.guaranteedUntil)
@@ -88,7 +88,7 @@ func (a *analysis) postponeAfter(due *deadline, replica *member, period time.Dur
 			first = both
 		}
 	}
-	if first == nil || replica.startsDoomed() {
+	if first == nil || replica.startsDeleting() {
 		return
 	}
 	f := replica.family
@@ -99,12 +99,12 @@ func (a *analysis) postponeAfter(due *deadline, replica *member, period time.Dur
 	}
 }
 
-// isNotDoomedIn reports whether r shows that the key exists, and that its deletion is not scheduled.
-func (m *member) isNotDoomedIn(r *request) bool {
+// isNotDeletingIn reports whether r shows that the key exists, and that its deletion is not scheduled.
+func (m *member) isNotDeletingIn(r *request) bool {
 	if r.key != m || !r.ok() || !r.strong() {
 		return false
 	}
-	return successStates(r)&doomed == 0
+	return successStates(r)&deleting == 0
 }
 
 // mayBeAlone reports whether every other Region that had the key before v may have deleted it by the end of v.

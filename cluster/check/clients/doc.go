@@ -26,7 +26,7 @@
 //
 // A key's deletion date and each Region's copy of its imported material are registers too, which writes
 // set but no response shows (deletion.go, imports.go). Their values in a request's window, and bounds on
-// Region time (clock.go), decide which background steps are possible or overdue (outlook.go).
+// Region time (clock.go), decide which background steps are possible or overdue (background.go).
 //
 // A gateway's recording starts and ends with the stored state of its keys, which counts as reads (stored.go). If
 // no work on a key was in progress, its starting state takes the place of its creation (start.go).

@@ -81,7 +81,7 @@ func (s *fakeService) call(e *history.Entry) {
 		return
 	}
 	if code := s.do(n, e); code != "" {
-		e.Outcome, e.Code = history.Fault, code
+		e.Outcome, e.Code = history.Rejected, code
 	}
 	if lost {
 		e.Outcome, e.Code, e.Answer = history.Unknown, "", history.Response{}

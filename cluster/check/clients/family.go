@@ -34,13 +34,13 @@ type family struct {
 	suspendable       int64 // from when a Region may reject changes until it has recovered the key
 	firstHandoff      int64 // the start of the first UpdatePrimaryRegion
 
-	gaps   []interval     // of the shared properties
-	quiets []history.Mark // the marks that cover all earlier writes to the key
+	gaps       []interval     // of the shared properties
+	quietMarks []history.Mark // the marks that cover all earlier writes to the key
 
-	tenures map[string]interval // by Region, when it was surely the primary; nil if the key has an origin
+	primaryPeriods map[string]interval // by Region, when it was surely the primary; nil if the key has an origin
 
 	primary, rotation, period *object
-	materials                 []sighting
+	materials                 []materialRead
 	imports                   []*importedMaterial
 	schedules                 []rotationSchedule
 }
@@ -61,18 +61,18 @@ type member struct {
 
 	policy         *object
 	deletion       *timeline[*deadline]
-	births         []step     // the requests that give the key its first policy and tags
+	creations      []step     // the requests that give the key its first policy and tags
 	grantCreations []*request // the CreateGrant requests that may have taken effect, after the starting grants
-	// unansweredGrants holds those whose outcome is unknown.
-	unansweredGrants []*request
+	// uncertainGrants holds those whose outcome is unknown.
+	uncertainGrants []*request
 
 	currentSince map[string]int64 // by material ID, when the first response that shows it as current ended
 
-	firstSeen   int64 // the end of the first successful request for the key in this Region
-	deletionDue int64 // from when a scheduled deletion may have taken effect
-	deletable   int64 // from when the key may have been deleted, also by a restore or takeover
-	refusable   int64 // from when its Region may have declined to create it
-	returns     returns
+	firstSeen      int64 // the end of the first successful request for the key in this Region
+	deletionDue    int64 // from when a scheduled deletion may have taken effect
+	deletable      int64 // from when the key may have been deleted, also by a restore or takeover
+	rejectableFrom int64 // from when its Region may have declined to create it
+	returns        regionReturns
 	// incompleteFrom is from when its deletion may have been canceled before it received its key material.
 	incompleteFrom int64
 	neverExists    bool // its ID was generated for a key in another account or Region, or before a reset
@@ -103,7 +103,7 @@ type directory struct {
 	acceptsChosenIDs bool // a request has succeeded with an ID that is not its key's own
 }
 
-// newDirectory indexes the key IDs and alias names in requests (Ask) and their responses (Answer): which
+// newDirectory indexes the key IDs and alias names in requests and their responses: which
 // accounts used each name and created each key, which keys are multi-Region, and which IDs a response has
 // shown. The analysis uses this to decide which key a request means.
 func newDirectory(requests []*request) directory {
@@ -229,11 +229,11 @@ func (a *analysis) assess(f *family) {
 	a.findKind(f)
 	a.findImports(f)
 	f.findRotationSchedules()
-	for _, quiet := range a.quiets {
+	for _, quiet := range a.quietMarks {
 		wait := interval{quiet.Since, quiet.At}
 		disturbs := func(r *request) bool { return r.mayWrite() && wait.overlaps(r.interval()) }
 		if !unrelated && !slices.ContainsFunc(f.requests, disturbs) {
-			f.quiets = append(f.quiets, quiet)
+			f.quietMarks = append(f.quietMarks, quiet)
 		}
 	}
 	for _, m := range f.members {
@@ -258,7 +258,7 @@ func (f *family) hasUnlinkedPrimaries() bool {
 	}
 	primaries := map[string]bool{}
 	for _, r := range f.requests {
-		if r.Outcome == history.Fault {
+		if r.Outcome == history.Rejected {
 			continue
 		}
 		link(r.Region, r.Ask.ToRegion)
@@ -458,8 +458,8 @@ func (a *analysis) assessMember(m *member) {
 		m.incompleteFrom = min(m.incompleteFrom, firstStart(m.writesIn("CancelKeyDeletion")))
 	}
 	a.findDeletionDates(m)
-	m.refusable = never
+	m.rejectableFrom = never
 	a.findReturns(m)
 	m.grantCreations = append(m.startingGrants(), m.writesIn("CreateGrant")...)
-	m.unansweredGrants = slices.DeleteFunc(m.writesIn("CreateGrant"), (*request).ok)
+	m.uncertainGrants = slices.DeleteFunc(m.writesIn("CreateGrant"), (*request).ok)
 }

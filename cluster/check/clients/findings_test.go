@@ -7,8 +7,8 @@ import (
 	"github.com/meridian-kms/meridian/cluster/check/history"
 )
 
-// inTurn returns a history in which request i lasts from time 10*i+1 to 10*i+2.
-func inTurn(entries ...history.Entry) *history.History {
+// sequentialHistory returns a history in which request i lasts from time 10*i+1 to 10*i+2.
+func sequentialHistory(entries ...history.Entry) *history.History {
 	for i := range entries {
 		entries[i].Start = int64(10*i + 1)
 		entries[i].End = int64(10*i + 2)
@@ -28,7 +28,7 @@ func onKey(operation, state string) history.Entry {
 func TestVerdictNamesWrittenKeyWithoutOrigin(t *testing.T) {
 	create, disable := onKey("CreateKey", "Enabled"), onKey("DisableKey", "")
 	resetBetween := func(first, second history.Entry) *history.History {
-		h := inTurn(first, second)
+		h := sequentialHistory(first, second)
 		h.Marks = []history.Mark{{Text: "reset", Kind: history.KindReset, At: 4, Until: 5}}
 		return h
 	}
@@ -37,9 +37,9 @@ func TestVerdictNamesWrittenKeyWithoutOrigin(t *testing.T) {
 		history *history.History
 		want    []string
 	}{
-		"a new key":                {inTurn(create, disable), nil},
-		"a key that is only read":  {inTurn(onKey("DescribeKey", "Enabled")), nil},
-		"an older key":             {inTurn(disable), unread},
+		"a new key":                {sequentialHistory(create, disable), nil},
+		"a key that is only read":  {sequentialHistory(onKey("DescribeKey", "Enabled")), nil},
+		"an older key":             {sequentialHistory(disable), unread},
 		"a key that a reset seeds": {resetBetween(create, disable), unread},
 		"a key counts once":        {resetBetween(disable, disable), unread},
 	} {
@@ -52,8 +52,8 @@ func TestVerdictNamesWrittenKeyWithoutOrigin(t *testing.T) {
 func TestResponseIsWrongOnlyOnEvidence(t *testing.T) {
 	create, disable := onKey("CreateKey", "Enabled"), onKey("DisableKey", "")
 	on, off := onKey("DescribeKey", "Enabled"), onKey("DescribeKey", "Disabled")
-	unanswered := disable
-	unanswered.Outcome = history.Unknown
+	noResponse := disable
+	noResponse.Outcome = history.Unknown
 	primaryIn := func(region, replica string) history.Entry {
 		e := on
 		e.Region = region
@@ -62,17 +62,17 @@ func TestResponseIsWrongOnlyOnEvidence(t *testing.T) {
 		e.Answer.Replicas = []string{replica}
 		return e
 	}
-	diverged := inTurn(primaryIn("us-east-1", "eu-west-1"), primaryIn("eu-west-1", "us-east-1"))
+	diverged := sequentialHistory(primaryIn("us-east-1", "eu-west-1"), primaryIn("eu-west-1", "us-east-1"))
 	diverged.Marks = []history.Mark{{Text: history.Quiet}}
 
 	for name, tc := range map[string]struct {
 		history     *history.History
 		lastIsWrong bool
 	}{
-		"a read misses a write":                        {inTurn(create, disable, on), true},
-		"a read misses a write that another saw":       {inTurn(create, disable, off, on), true},
-		"two reads of an older key disagree":           {inTurn(off, on), false},
-		"two reads disagree about an unanswered write": {inTurn(create, unanswered, off, on), false},
+		"a read misses a write":                        {sequentialHistory(create, disable, on), true},
+		"a read misses a write that another saw":       {sequentialHistory(create, disable, off, on), true},
+		"two reads of an older key disagree":           {sequentialHistory(off, on), false},
+		"two reads disagree about an unanswered write": {sequentialHistory(create, noResponse, off, on), false},
 		"two Regions disagree":                         {diverged, false},
 	} {
 		violations := slices.DeleteFunc(All(tc.history, Options{}), Verdict.OK)

@@ -27,7 +27,7 @@ func TestDeletionDateFitsItsPeriod(t *testing.T) {
 		return editLast(func(e *history.Entry) { e.Answer.Deletion += int64(d.Seconds()) })
 	}
 	const wrong = "ScheduleKeyDeletion for 20 days returned the date "
-	runPlanted(t, setup{}, map[string]plantedCase{
+	runEdited(t, setup{}, map[string]editedCase{
 		"late":                   {scheduleAfter(time.Second, east), shift(day), wrong + "2000-01-22"},
 		"early":                  {scheduleAfter(time.Second, east), shift(-day), wrong + "2000-01-20"},
 		"late at a replica":      {scheduleAfter(5*day, west), shift(day), wrong + "2000-01-27"},
@@ -48,9 +48,9 @@ func TestExpiredMaterialStaysExpired(t *testing.T) {
 		s.ok(east, "ImportKeyMaterial", s.importInput(east, key))
 		s.encrypt("", key)
 	}
-	runPlanted(t, setup{}, map[string]plantedCase{
+	runEdited(t, setup{}, map[string]editedCase{
 		"a failed import": {expireAndImport, editAt(2, func(e *history.Entry) {
-			e.Outcome, e.Code, e.Answer = history.Fault, kmsapi.ValidationException, history.Response{}
+			e.Outcome, e.Code, e.Answer = history.Rejected, kmsapi.ValidationException, history.Response{}
 		}), `its material not to be "expired"`},
 		"an import without a response": {expireAndImport, editAt(2, func(e *history.Entry) {
 			e.Outcome, e.Answer = history.Unknown, history.Response{}
@@ -64,7 +64,7 @@ func TestOnlyThePrimaryPromotesItself(t *testing.T) {
 		s.converge()
 	}
 	succeed := editLast(func(e *history.Entry) { e.Outcome, e.Code = history.OK, "" })
-	runPlanted(t, setup{}, map[string]plantedCase{
+	runEdited(t, setup{}, map[string]editedCase{
 		"a replica": {func(s server) {
 			key, _ := s.create(input{"MultiRegion": true})
 			s.replicate(key)
@@ -97,7 +97,7 @@ func TestManagedKeyMayReuseFixedID(t *testing.T) {
 }
 
 func TestEarlyDeletionNamesWhatItCountsFrom(t *testing.T) {
-	runPlanted(t, setup{}, map[string]plantedCase{"": {func(s server) {
+	runEdited(t, setup{}, map[string]editedCase{"": {func(s server) {
 		key, in := s.create(input{})
 		s.ok(east, "ScheduleKeyDeletion", input{"KeyId": key, "PendingWindowInDays": 7})
 		s.advance(4 * day)

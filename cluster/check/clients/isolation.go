@@ -15,10 +15,10 @@ import (
 
 // checkScope checks that a request stayed in the account and the Region that it named.
 func (a *analysis) checkScope(r *request) {
-	if r.Outcome == history.Unknown || !a.detailed || a.mayBeMadeUp(r) {
+	if r.Outcome == history.Unknown || !a.detailed || a.mayBeInjected(r) {
 		return
 	}
-	named, err := arn.Parse(r.Ask.Named)
+	named, err := arn.Parse(r.Ask.SentID)
 	isARN := err == nil && named.Form.IsARN()
 	var problem string
 	switch {
@@ -44,7 +44,7 @@ func (a *analysis) wrongForOtherRegion(r *request, region string) string {
 	isNeverDenied := r.Caller == history.Root && a.fixedPrincipals
 	switch {
 	case r.Code == kmsapi.NotFoundException:
-		r.judged = true
+		r.checked = true
 	case r.ok():
 		return fmt.Sprintf("in %s succeeded, although it named a resource of %s", r.Region, region)
 	case hasOtherKey:
@@ -59,7 +59,7 @@ func (a *analysis) wrongForOtherRegion(r *request, region string) string {
 func (a *analysis) revealsAbsence(r *request, account string) string {
 	mayBeAboutOther := r.Ask.Blob != "" || (r.isOpaque() && (r.op.crossAccount || r.op.changes(aliases)))
 	mayBeJustDeleted := anyOverlaps(a.advances, r.interval())
-	if r.Caller == "" || r.Soft || r.isService() || mayBeAboutOther || mayBeJustDeleted {
+	if r.Caller == "" || r.SoftAuth || r.isService() || mayBeAboutOther || mayBeJustDeleted {
 		return ""
 	}
 	return fmt.Sprintf("told account %s that a key or alias of account %s does not exist", r.account(), account)
@@ -72,7 +72,7 @@ func (a *analysis) wrongOwner(r *request) string {
 			return fmt.Sprintf("in %s showed a grant of %s", r.Region, m)
 		}
 	}
-	isEnforced := r.Caller != "" && !r.Soft && !r.isService()
+	isEnforced := r.Caller != "" && !r.SoftAuth && !r.isService()
 	retiring, err := arn.ParsePrincipal(r.Ask.Retiring)
 	if r.op.shows(grants) && err == nil && retiring.Account != r.account() && isEnforced {
 		return fmt.Sprintf("showed account %s the grants that %s may retire", r.account(), r.Ask.Retiring)
@@ -83,7 +83,7 @@ func (a *analysis) wrongOwner(r *request) string {
 	account, _ := r.scope()
 	owner := r.key.family.owner
 	// A symmetric ciphertext names its own key, in whichever account. A bare key ID only confirms it.
-	namesAccount := r.Ask.Named != "" || r.Ask.Alias != "" || r.Operation != "Decrypt"
+	namesAccount := r.Ask.SentID != "" || r.Ask.Alias != "" || r.Operation != "Decrypt"
 	switch {
 	case r.Answer.Key != "" && namesAccount && account != "" && owner != account:
 		name := cmp.Or(r.Ask.Alias, r.Ask.Key, "a new key")
@@ -191,7 +191,7 @@ func (a *analysis) checkBinding(r *request) {
 		a.report(isolation, fmt.Sprintf("%s accepted a %s than that of %s", r.Operation, bound, similar.Operation),
 			similar, r)
 	case similar != nil && isRejected:
-		r.judged = true
+		r.checked = true
 	case r.ok() || isRejected:
 		r.excuse("the ciphertext, signature or MAC is not from this recording")
 		return

@@ -83,9 +83,9 @@ func (o *object) linearSteps() []*step {
 	return steps
 }
 
-// cuts returns the indexes, at least minLength apart, before which every earlier step has ended. They
+// splitPoints returns the indexes, at least minLength apart, before which every earlier step has ended. They
 // include 0 and len(steps).
-func cuts(steps []*step, minLength int) []int {
+func splitPoints(steps []*step, minLength int) []int {
 	found := []int{0}
 	end := always
 	for i, s := range steps {
@@ -161,7 +161,7 @@ type failure struct {
 // ones ended. If a chunk fails, another linearization may have been the right one, so it is tried
 // again with more and more of its predecessors. The history fails only if they fail from every state.
 func (x search) all(steps []*step) (failure, porcupine.CheckResult) {
-	bounds := cuts(steps, chunkSteps)
+	bounds := splitPoints(steps, chunkSteps)
 	reached := []state{x.initialState()}
 	for i := 1; i < len(bounds); i++ {
 		for back := 1; len(reached) == i; back *= 2 {

@@ -28,7 +28,7 @@ func attempt(start int64, requestID, key, code string) history.Entry {
 	case kmsapi.ThrottlingException:
 		e.Outcome, e.Code = history.Unknown, code
 	default:
-		e.Outcome, e.Code = history.Fault, code
+		e.Outcome, e.Code = history.Rejected, code
 	}
 	return e
 }
@@ -69,10 +69,10 @@ func TestLoggedRule(t *testing.T) {
 	one := entries{attempt(10, "a", "K", "")}
 	two := entries{attempt(10, "a", "K", ""), attempt(20, "b", "L", "")}
 	retried := entries{attempt(10, "a", "K", "?"), attempt(20, "b", "K", "")}
-	refused := entries{attempt(10, "a", "K", rejected)}
+	rejectedWrite := entries{attempt(10, "a", "K", rejected)}
 	a, b := executed(0, "a", "K"), executed(0, "b", "L")
 	failedAdvance := changed(advance(1, time.Hour), func(m *history.Mark) { m.Failed = true })
-	refusedThenWritten := entries{refused[0], two[1]}
+	rejectedThenWritten := entries{rejectedWrite[0], two[1]}
 	lateRetried := attempt(20, "b", "L", "")
 	lateRetried.Retry = true
 	sentByClient := attempt(10, "b", "K", "")
@@ -111,14 +111,14 @@ func TestLoggedRule(t *testing.T) {
 		"retry within one entry":         {entries{sentByClient}, marks{logMark(90, executed(0, "a", ""), executed(0, "b", ""))}, twice},
 		"retry after 15 minutes":         {retried, marks{logMark(90, a, executed(15, "b", "K"))}, lateRetry},
 
-		"rejected and absent":    {refused, marks{logMark(90)}, passed},
-		"rejected but executed":  {refused, marks{logMark(90, a)}, present},
+		"rejected and absent":    {rejectedWrite, marks{logMark(90)}, passed},
+		"rejected but executed":  {rejectedWrite, marks{logMark(90, a)}, present},
 		"throttled but executed": {entries{attempt(10, "a", "K", kmsapi.ThrottlingException)}, marks{logMark(90, a)}, present},
 		"throttled, then stored": {entries{throttledFirst}, marks{logMark(90, a)}, present},
 		"throttled, then run":    {entries{throttledFirst}, marks{logMark(90, executed(0, "b", "K"))}, passed},
-		"rejected after an hour": {refused, marks{advance(10, time.Hour), logMark(90, a)}, lateRetry},
+		"rejected after an hour": {rejectedWrite, marks{advance(10, time.Hour), logMark(90, a)}, lateRetry},
 		"rejected after a minute": {
-			refused, marks{advance(10, time.Minute), logMark(90, a)}, present,
+			rejectedWrite, marks{advance(10, time.Minute), logMark(90, a)}, present,
 		},
 
 		"rejected retry":              {entries{one[0], retry(engineError)}, marks{logMark(90, a)}, present},
@@ -135,24 +135,24 @@ func TestLoggedRule(t *testing.T) {
 			entries{one[0], retry(engineError)}, marks{advance(15, time.Hour), logMark(90, a)}, lateRetry,
 		},
 
-		"failed advance, no later write": {refused, marks{failedAdvance, logMark(90, a)}, lateRetry},
+		"failed advance, no later write": {rejectedWrite, marks{failedAdvance, logMark(90, a)}, lateRetry},
 		"failed advance, not applied before a later write": {
-			refusedThenWritten, marks{failedAdvance, logMark(90, a, executed(14, "b", "L"))}, present,
+			rejectedThenWritten, marks{failedAdvance, logMark(90, a, executed(14, "b", "L"))}, present,
 		},
 		"failed advance, applied before a later write": {
-			refusedThenWritten, marks{failedAdvance, logMark(90, a, executed(15, "b", "L"))}, lateRetry,
+			rejectedThenWritten, marks{failedAdvance, logMark(90, a, executed(15, "b", "L"))}, lateRetry,
 		},
 		"failed advance, concurrent write": {
-			entries{refused[0], attempt(11, "b", "L", "")}, marks{failedAdvance, logMark(90, a, b)}, lateRetry,
+			entries{rejectedWrite[0], attempt(11, "b", "L", "")}, marks{failedAdvance, logMark(90, a, b)}, lateRetry,
 		},
 		"failed advance, later retry of an earlier write": {
-			entries{refused[0], attempt(20, "c", "L", "")}, marks{failedAdvance, logMark(90, a, b)}, lateRetry,
+			entries{rejectedWrite[0], attempt(20, "c", "L", "")}, marks{failedAdvance, logMark(90, a, b)}, lateRetry,
 		},
 		"failed advance, undone by a restore": {
-			refusedThenWritten, marks{failedAdvance, span(history.KindRestore, 14, 15), logMark(90, a, b)}, lateRetry,
+			rejectedThenWritten, marks{failedAdvance, span(history.KindRestore, 14, 15), logMark(90, a, b)}, lateRetry,
 		},
 		"fixed IDs": {
-			refused, marks{changed(logMark(90, a), func(m *history.Mark) { m.Log.FixedIDs = true })}, sharedID,
+			rejectedWrite, marks{changed(logMark(90, a), func(m *history.Mark) { m.Log.FixedIDs = true })}, sharedID,
 		},
 
 		"earlier release":       {entries{attempt(10, "", "", "")}, nil, noIdentifiers},

@@ -338,7 +338,7 @@ func TestNewKeyHasRequestedKind(t *testing.T) {
 	create := func(in input) func(server) { return func(s server) { s.create(in) } }
 	mac := input{"KeySpec": "HMAC_256", "KeyUsage": "GENERATE_VERIFY_MAC"}
 	signing := input{"CustomerMasterKeySpec": "ECC_NIST_P256", "KeyUsage": "SIGN_VERIFY"}
-	runPlanted(t, setup{}, map[string]plantedCase{
+	runEdited(t, setup{}, map[string]editedCase{
 		"spec": {
 			create(mac), editLast(func(e *history.Entry) { e.Answer.Spec = "HMAC_512" }),
 			"CreateKey of a HMAC_256 key for GENERATE_VERIFY_MAC returned a single-Region HMAC_512 key",

@@ -76,12 +76,12 @@ type conditions struct {
 	// promptGrants is set if a new grant works at once: there was no delay of grants, lag profile or stale reads.
 	promptGrants bool
 
-	quiets    []history.Mark // sorted
-	clocks    []history.Mark // sorted
-	resets    []interval
-	restores  []history.Mark
-	takeovers []history.Mark // force-promote and fence
-	bypasses  []history.Mark
+	quietMarks []history.Mark // sorted
+	clocks     []history.Mark // sorted
+	resets     []interval
+	restores   []history.Mark
+	takeovers  []history.Mark // force-promote and fence
+	bypasses   []history.Mark
 
 	advances []interval // while the clock was being advanced
 	faults   []interval // while an operator action, or any fault but lag or a rule, was active
@@ -110,7 +110,7 @@ func newConditions(h *history.History) *conditions {
 	for _, m := range h.Marks {
 		if m.Text == history.Quiet {
 			m.Since = cmp.Or(m.Since, m.At) // when the wait for convergence began
-			c.quiets = append(c.quiets, m)
+			c.quietMarks = append(c.quietMarks, m)
 		}
 		c.missedHits = c.missedHits || m.Text == history.HitsMissed
 		if m.Scheduled != nil && m.Scheduled.Kind == "skew" { // the server cannot know of it
@@ -174,7 +174,7 @@ func (c *conditions) assumeEveryFault(v interval, entries []history.Entry) {
 // sortByTime sorts the lists that are searched by time, and merges the overlapping intervals in each.
 func (c *conditions) sortByTime() {
 	byTime := func(a, b history.Mark) int { return cmp.Compare(a.At, b.At) }
-	slices.SortFunc(c.quiets, byTime)
+	slices.SortFunc(c.quietMarks, byTime)
 	slices.SortFunc(c.clocks, byTime)
 	c.resets = merged(c.resets)
 	c.advances = merged(c.advances)
@@ -262,7 +262,7 @@ func inferredMarks(entries []history.Entry) []history.Mark {
 
 // untilQuiet returns the interval from the start of m until its effects have reached every Region.
 func (c *conditions) untilQuiet(m history.Mark) interval {
-	for _, quiet := range c.quiets {
+	for _, quiet := range c.quietMarks {
 		if quiet.Since >= m.Until {
 			return interval{m.At, max(m.Until, quiet.At-1)}
 		}

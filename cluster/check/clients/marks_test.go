@@ -18,14 +18,14 @@ func TestMarksExcuse(t *testing.T) {
 		call("c", region, "", "DescribeKey", 100, 101, named, shown(statePending)),
 	}
 	undeclared := call("c", region, "", "DescribeKey", 3, 4, named, history.Response{})
-	undeclared.Outcome = history.Fault
+	undeclared.Outcome = history.Rejected
 	undeclared.Code = "TagException"
 	advance := func(at, until int64) history.Mark {
 		return history.Mark{Kind: history.KindClock, At: at, Until: until, By: 15 * day}
 	}
 	twoAdvances := []history.Mark{advance(10, 20), advance(30, 40)}
 	notFound := call("c", region, "", "DescribeKey", 100, 101, named, history.Response{})
-	notFound.Outcome = history.Fault
+	notFound.Outcome = history.Rejected
 	notFound.Code = "NotFoundException"
 	deletedAt100 := []history.Entry{create, pendingAt100[1], notFound}
 	dated := []history.Entry{create, call("c", region, "", "ScheduleKeyDeletion", 50, 51, named, shown(statePending))}

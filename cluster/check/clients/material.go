@@ -9,8 +9,8 @@ import (
 // This file checks a key's current material. Only the server chooses its values, so they cannot be
 // matched with writes. They can be counted and ordered instead.
 
-// A sighting is a response that shows which key material is current.
-type sighting struct {
+// A materialRead is a response that shows which key material is current.
+type materialRead struct {
 	req       *request
 	material  string
 	atPrimary bool
@@ -19,7 +19,7 @@ type sighting struct {
 // firstMaterial stands for the material of a key that has never been rotated.
 const firstMaterial = "of the key's creation"
 
-func (a *analysis) addSighting(f *family, r *request) {
+func (a *analysis) addMaterialRead(f *family, r *request) {
 	if !r.ok() || r.End >= f.firstGap() {
 		return
 	}
@@ -28,8 +28,8 @@ func (a *analysis) addSighting(f *family, r *request) {
 		material = f.listedMaterial(r)
 	}
 	if material != "" {
-		r.judged = true
-		f.materials = append(f.materials, sighting{r, material, r.strong() && f.atPrimary(r)})
+		r.checked = true
+		f.materials = append(f.materials, materialRead{r, material, r.strong() && f.atPrimary(r)})
 	}
 }
 
@@ -61,7 +61,7 @@ type lifetime struct {
 	material string
 	first    *request            // the response that ended first
 	firstIn  map[string]*request // the same, by Region
-	lastIn   map[string]*request // the response with the latest floor, by Region; "" is the acting primary
+	lastIn   map[string]*request // the response with the latest freshFrom, by Region; "" is the acting primary
 }
 
 // lifetimes returns the key's materials in the order in which they were first shown.
@@ -82,7 +82,7 @@ func (f *family) lifetimes() []*lifetime {
 			places = append(places, "")
 		}
 		for _, place := range places {
-			if last := l.lastIn[place]; last == nil || s.req.floor > last.floor {
+			if last := l.lastIn[place]; last == nil || s.req.freshFrom > last.freshFrom {
 				l.lastIn[place] = s.req
 			}
 		}
@@ -94,7 +94,7 @@ func (f *family) lifetimes() []*lifetime {
 func (l *lifetime) precedes(other *lifetime) []*request {
 	for _, place := range sortedKeys(other.lastIn) {
 		earlier, later := l.firstIn[place], other.lastIn[place]
-		if earlier != nil && (earlier.End < later.floor || earlier.Operation == "CreateKey") {
+		if earlier != nil && (earlier.End < later.freshFrom || earlier.Operation == "CreateKey") {
 			return []*request{earlier, later}
 		}
 	}
@@ -232,7 +232,7 @@ func (a *analysis) checkRotationsListed(f *family, rotations []*request) {
 		if !r.op.shows(rotationList) || !r.ok() || r.laterPage || r.Answer.More || r.End >= f.knownUntil {
 			continue
 		}
-		due := countWhile(rotations, func(rotation *request) bool { return rotation.End < r.floor })
+		due := countWhile(rotations, func(rotation *request) bool { return rotation.End < r.freshFrom })
 		if listed := max(0, len(r.Answer.Rotations)-f.earlierRotations()); listed < due {
 			const lost = "an acknowledged rotation of key %s is lost: ListKeyRotations shows %d of %d"
 			a.report(linearizable, fmt.Sprintf(lost, f.id, listed, due), append(rotations[:due:due], r)...)

@@ -110,11 +110,11 @@ var operations = map[string]*operation{
 	"EnableKey":       {names: byID, accepts: enabled | disabled, effect: enable},
 	"DisableKey":      {names: byID, accepts: enabled | disabled, effect: disable},
 	"ScheduleKeyDeletion": {
-		names: byID, accepts: live &^ (doomed | updating), effect: schedule, leaves: scheduled | awaitingReplicas,
+		names: byID, accepts: existing &^ (deleting | updating), effect: schedule, leaves: scheduled | awaitingReplicas,
 		reads: keyID,
 	},
-	"CancelKeyDeletion":    {names: byID, accepts: doomed, effect: cancel, reads: keyID},
-	"UpdateKeyDescription": {names: byID, accepts: live &^ doomed, writes: description},
+	"CancelKeyDeletion":    {names: byID, accepts: deleting, effect: cancel, reads: keyID},
+	"UpdateKeyDescription": {names: byID, accepts: existing &^ deleting, writes: description},
 
 	// Cryptography. A request with a Recipient is unsupported unless the cluster has attestation roots.
 	"Encrypt": cryptographic(operation{usage: encryption, reads: currentMaterial}),
@@ -140,9 +140,9 @@ var operations = map[string]*operation{
 	"GenerateRandom": {reads: keyStores},
 
 	// Aliases. The key that CreateAlias and UpdateAlias name is the new target.
-	"CreateAlias": {names: byID, accepts: live &^ doomed, writes: aliases, undeclared: invalidARN},
+	"CreateAlias": {names: byID, accepts: existing &^ deleting, writes: aliases, undeclared: invalidARN},
 	"UpdateAlias": {
-		names: byID, accepts: live &^ doomed, writes: aliases, keyPolicy: necessary, undeclared: invalidARN,
+		names: byID, accepts: existing &^ deleting, writes: aliases, keyPolicy: necessary, undeclared: invalidARN,
 		opaque: notFound,
 	},
 	"DeleteAlias": {writes: aliases},
@@ -159,8 +159,8 @@ var operations = map[string]*operation{
 	"ListGrants":          {names: byID, reads: grants, crossAccount: true, keyPolicy: necessary},
 	"ListRetirableGrants": {reads: grants},
 
-	"TagResource":      {names: byID, accepts: live &^ doomed, writes: tags},
-	"UntagResource":    {names: byID, accepts: live &^ doomed, writes: tags},
+	"TagResource":      {names: byID, accepts: existing &^ deleting, writes: tags},
+	"UntagResource":    {names: byID, accepts: existing &^ deleting, writes: tags},
 	"ListResourceTags": {names: byID, reads: tags},
 
 	// Rotation.
@@ -187,7 +187,7 @@ var operations = map[string]*operation{
 		writes: importedMaterials, supports: (*kind).isImported,
 	},
 	"DeleteImportedKeyMaterial": {
-		names: byID, accepts: live &^ (creating | updating), effect: deleteMaterial, reads: keyID,
+		names: byID, accepts: existing &^ (creating | updating), effect: deleteMaterial, reads: keyID,
 		writes: importedMaterials, supports: (*kind).isImported,
 		undeclared: []string{kmsapi.IncorrectKeyMaterialException},
 	},
@@ -244,7 +244,7 @@ func operationNamed(name string) *operation {
 // accepted returns the key states in which the operation can succeed.
 func (o *operation) accepted() states {
 	if o.accepts == 0 {
-		return live
+		return existing
 	}
 	return o.accepts
 }

@@ -21,22 +21,22 @@ const (
 	yes
 )
 
-// A ruling says whether a key policy has statements that allow and deny a request.
-type ruling struct {
+// A policyDecision says whether a key policy has statements that allow and deny a request.
+type policyDecision struct {
 	known       bool // the history shows the policy's statements
 	allow, deny certainty
 }
 
-// ruling evaluates a value of the key's policy register.
-func (q query) ruling(policy string) ruling {
+// decision evaluates a value of the key's policy register.
+func (q query) decision(policy string) policyDecision {
 	p := q.permissions[policy]
 	if account, isDefault := strings.CutPrefix(policy, history.DefaultPolicy("")); isDefault {
 		p = &history.Permissions{Allow: []history.Statement{{Principals: []string{account}, Actions: []string{"*"}}}}
 	}
 	if p == nil {
-		return ruling{}
+		return policyDecision{}
 	}
-	return ruling{known: true, allow: q.matches(p.Allow), deny: q.matches(p.Deny)}
+	return policyDecision{known: true, allow: q.matches(p.Allow), deny: q.matches(p.Deny)}
 }
 
 // matches reports whether one of the statements applies to the request.

@@ -54,7 +54,7 @@ func editLast(edit func(*history.Entry)) func(*history.History) {
 // failLast returns an edit that makes the last request fail.
 func failLast(code string) func(*history.History) {
 	return editLast(func(e *history.Entry) {
-		e.Outcome = history.Fault
+		e.Outcome = history.Rejected
 		e.Code = code
 		e.Answer = history.Response{}
 	})
@@ -231,7 +231,7 @@ func TestViolationsAreFoundWithoutSweep(t *testing.T) {
 			s.ok(west, "ListResourceTags", in)
 		}, func(h *history.History) {
 			e := &h.Entries[len(h.Entries)-2]
-			e.Outcome, e.Code = history.Fault, kmsapi.NotFoundException
+			e.Outcome, e.Code = history.Rejected, kmsapi.NotFoundException
 		}, "only after its last replica"},
 		"a list after a short page": {func(s server) {
 			create(s, false)

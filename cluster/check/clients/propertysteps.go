@@ -60,7 +60,7 @@ func (a *analysis) addTagChange(r *request) {
 		switch r.Operation {
 		case "TagResource":
 			a.tag(m, name).add(stepOf(r).writing(change.Set[name]))
-		case "CreateKey": // the key's birth writes the tag
+		case "CreateKey": // the key's creation writes the tag
 			a.tag(m, name)
 		case "ReplicateKey":
 			if replica := m.family.members[r.Ask.ToRegion]; replica != nil {
@@ -115,9 +115,9 @@ func (m *member) addFirstPolicies() {
 	if m.policy == nil {
 		return
 	}
-	for _, birth := range m.births {
-		first := cmp.Or(birth.req.Ask.Policy, history.DefaultPolicy(m.family.owner))
-		m.policy.add(birth.ofRegister(policyValue(first)))
+	for _, creation := range m.creations {
+		first := cmp.Or(creation.req.Ask.Policy, history.DefaultPolicy(m.family.owner))
+		m.policy.add(creation.ofRegister(policyValue(first)))
 	}
 }
 
@@ -173,7 +173,7 @@ func (a *analysis) grant(m *member, id string) *object {
 	// A CreateGrant without a response may have created this grant, unless another one returned its ID.
 	// With a grant name it may have done so even then, because repeating it yields the same ID.
 	idWasReturned := a.grantKeys[id] != nil
-	for _, r := range m.unansweredGrants {
+	for _, r := range m.uncertainGrants {
 		mayBeNamed := r.Ask.GrantName != "" || !a.detailed // only a detailed history records names
 		if !idWasReturned || mayBeNamed {
 			o.add(stepOf(r).writing(present))
@@ -206,7 +206,7 @@ func (a *analysis) addGrantSteps(r *request) {
 	case removes && r.Code == kmsapi.NotFoundException: // the grant is absent, perhaps with its key
 		// The error proves that only if the server understood the request's names as the checker does.
 		// RetireGrant needs a grant token or the key's ARN, and does not accept a bare key ID.
-		sentARN := r.Ask.Named != "" // Named is the identifier as sent, if that was more than the key ID
+		sentARN := r.Ask.SentID != ""
 		isBareID := r.Operation == "RetireGrant" && r.Ask.Token == "" && !sentARN
 		serverFoundSameKey := a.namesAreExact(m) && !a.mayRejectName(r)
 		if serverFoundSameKey && !isBareID {

@@ -127,23 +127,23 @@ func TestRegionalPropertiesStayInTheirRegion(t *testing.T) {
 		}},
 	}
 
-	cases := map[string]plantedCase{}
+	cases := map[string]editedCase{}
 	for name, defect := range defects {
 		for _, p := range regionalProperties {
 			if defect.needsEnabled && p.write == "DisableKey" {
 				continue
 			}
 			use := func(s server) { defect.use(p, s) }
-			cases[p.name+" "+name] = plantedCase{use, p.repeatFirstRead, `linearizable +VIOLATED.*\n.*` + p.name}
+			cases[p.name+" "+name] = editedCase{use, p.repeatFirstRead, `linearizable +VIOLATED.*\n.*` + p.name}
 		}
 	}
-	runPlanted(t, setup{}, cases)
+	runEdited(t, setup{}, cases)
 }
 
 // Without a response to ReplicateKey, only a read of the missing key shows when the old replica ended.
 func TestGrantsAndAliasesEndWithTheirKey(t *testing.T) {
 	loseResponse := editAt(2, func(e *history.Entry) { e.Outcome, e.Answer = history.Unknown, history.Response{} })
-	cases := map[string]plantedCase{}
+	cases := map[string]editedCase{}
 	for _, p := range regionalProperties[:2] {
 		use := func(s server) {
 			key := s.createReplicated()
@@ -154,7 +154,7 @@ func TestGrantsAndAliasesEndWithTheirKey(t *testing.T) {
 			s.replicate(key)
 			p.get(s, west, key)
 		}
-		cases[p.name] = plantedCase{use, both(loseResponse, p.repeatFirstRead), `linearizable +VIOLATED.*\n.*` + p.name}
+		cases[p.name] = editedCase{use, both(loseResponse, p.repeatFirstRead), `linearizable +VIOLATED.*\n.*` + p.name}
 	}
-	runPlanted(t, setup{}, cases)
+	runEdited(t, setup{}, cases)
 }

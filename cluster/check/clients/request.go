@@ -22,9 +22,9 @@ type request struct {
 	op       *operation
 	mutating bool
 	level    string // the consistency level in force
-	// floor is the earliest time whose state the response may show. It is Start for a linearizable
+	// freshFrom is the earliest time whose state the response may show. It is Start for a linearizable
 	// request.
-	floor int64
+	freshFrom int64
 
 	laterPage bool // the request continues a list whose first items an earlier page may have had
 
@@ -32,7 +32,7 @@ type request struct {
 
 	// Each checker that uses the response sets judged. Otherwise reason says why none could. excused is the
 	// exception that let the response pass, if it needed one. It then counts as unjudged.
-	judged   bool
+	checked  bool
 	reason   string
 	excused  string
 	violates bool   // it is part of a counterexample, and so judged in any case
@@ -47,7 +47,7 @@ type request struct {
 }
 
 func (r *request) interval() interval { return interval{r.Start, r.End} }
-func (r *request) strong() bool       { return r.floor == r.Start }
+func (r *request) strong() bool       { return r.freshFrom == r.Start }
 func (r *request) ok() bool           { return r.Outcome == history.OK }
 func (r *request) account() string    { return cmp.Or(r.Account, history.DefaultAccount) }
 
@@ -60,7 +60,9 @@ func (r *request) showsKey() bool {
 }
 
 // mayWrite reports whether r is a write that may have taken effect.
-func (r *request) mayWrite() bool { return r.mutating && r.Outcome != history.Fault && !r.Ask.DryRun }
+func (r *request) mayWrite() bool {
+	return r.mutating && r.Outcome != history.Rejected && !r.Ask.DryRun
+}
 
 // skip notes why the response tells the checkers nothing. The first reason counts.
 func (r *request) skip(reason string) { r.reason = cmp.Or(r.reason, reason) }
@@ -82,7 +84,7 @@ func (r *request) uncertain() *request {
 	e.Outcome = history.Unknown
 	e.Code = ""
 	e.Answer = history.Response{}
-	return &request{Entry: &e, op: r.op, mutating: true, level: r.level, floor: r.floor, synthetic: true}
+	return &request{Entry: &e, op: r.op, mutating: true, level: r.level, freshFrom: r.freshFrom, synthetic: true}
 }
 
 // requestsOf returns the history's requests in order of completion, including injected stale reads.
@@ -113,8 +115,8 @@ func requestsOf(h *history.History, c *conditions) []*request {
 }
 
 func newRequest(e *history.Entry, assumedLevel string) *request {
-	r := &request{Entry: e, level: cmp.Or(e.Level, e.DefaultLevel, assumedLevel, "default"), floor: e.Start}
-	if e.Outcome == history.Fault {
+	r := &request{Entry: e, level: cmp.Or(e.Level, e.DefaultLevel, assumedLevel, "default"), freshFrom: e.Start}
+	if e.Outcome == history.Rejected {
 		r.Code = e.Code
 	}
 	r.op = operationNamed(e.Operation)
@@ -125,16 +127,16 @@ func newRequest(e *history.Entry, assumedLevel string) *request {
 	switch {
 	case e.Injected == history.StaleRead:
 		r.level = history.StaleRead
-		r.floor = always
+		r.freshFrom = always
 	case r.mutating, name == "default", name == "strong":
 	case name == "flapping" && known && op.Kind == kmsapi.DataPlane:
 	case name == "bounded":
-		r.floor = always
+		r.freshFrom = always
 		if ms, err := strconv.ParseUint(parameter, 10, 31); err == nil {
-			r.floor = e.Start - max(1, int64(ms)*int64(time.Millisecond))
+			r.freshFrom = e.Start - max(1, int64(ms)*int64(time.Millisecond))
 		}
 	default:
-		r.floor = always
+		r.freshFrom = always
 	}
 	return r
 }
@@ -287,15 +289,14 @@ func (a *analysis) mergeAttempts(group []*request, replaced map[*request]*reques
 	applied := group[firstOK]
 	backdated := *applied.Entry
 	for _, r := range group {
-		if r.Outcome != history.Fault { // Fault is an API error, so that attempt had no effect
+		if r.Outcome != history.Rejected { // a rejected attempt had no effect
 			backdated.Start = min(backdated.Start, r.Start)
 		}
 	}
 	applied.Entry = &backdated
-	// floor is the earliest time whose state the response may show. For a write, that is its start.
-	applied.floor = backdated.Start
+	applied.freshFrom = backdated.Start
 	for _, r := range group {
-		if r == applied || r.Outcome == history.Fault {
+		if r == applied || r.Outcome == history.Rejected {
 			continue
 		}
 		span := interval{backdated.Start, r.End}
@@ -313,7 +314,7 @@ func (a *analysis) mergeAttempts(group []*request, replaced map[*request]*reques
 		replaced[r] = nil
 		r.retryOf = applied
 		a.retries = append(a.retries, r)
-		r.judged = true // counts as checked in the coverage statistics
+		r.checked = true
 		sameResult := r.Answer.Key == applied.Answer.Key && r.Answer.Grant == applied.Answer.Grant
 		if r.ok() && !sameResult {
 			a.report(linearizable, "a retried write must be applied once, but two attempts of one "+
@@ -325,10 +326,10 @@ func (a *analysis) mergeAttempts(group []*request, replaced map[*request]*reques
 // scope returns the account in which the request's identifier is looked up. ok is false if no key or
 // alias of the request's Region can have that identifier.
 func (r *request) scope() (account string, ok bool) {
-	if r.Ask.Named == "" {
+	if r.Ask.SentID == "" {
 		return r.account(), true
 	}
-	parts := strings.SplitN(r.Ask.Named, ":", 6)
+	parts := strings.SplitN(r.Ask.SentID, ":", 6)
 	if len(parts) < 6 {
 		return "", false
 	}

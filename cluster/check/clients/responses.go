@@ -15,7 +15,7 @@ import (
 
 // checkResponse runs the checks of this file on r.
 func (a *analysis) checkResponse(r *request) {
-	if r.Outcome == history.Unknown || operations[r.Operation] == nil || a.mayBeMadeUp(r) {
+	if r.Outcome == history.Unknown || operations[r.Operation] == nil || a.mayBeInjected(r) {
 		return
 	}
 	a.countOnce(responses, r)
@@ -30,9 +30,9 @@ func (a *analysis) checkResponse(r *request) {
 	}
 }
 
-// mayBeMadeUp reports whether r is an error that a fault rule may have returned, in a recording that does not show
+// mayBeInjected reports whether r is an error that a fault rule may have returned, in a recording that does not show
 // which requests the rules hit.
-func (a *analysis) mayBeMadeUp(r *request) bool {
+func (a *analysis) mayBeInjected(r *request) bool {
 	return !r.ok() && !a.knowsHits && anyOverlaps(a.rules, r.interval())
 }
 
@@ -69,7 +69,7 @@ func mayName(name, id string) bool {
 func (a *analysis) wrongState(r *request) string {
 	name := r.Answer.State
 	shown := statesNamed(name)
-	possible := live
+	possible := existing
 	if r.op.leaves != 0 {
 		possible = r.op.leaves
 	}
@@ -123,7 +123,8 @@ func (a *analysis) wrongEcho(r *request) string {
 		return fmt.Sprintf("returned the description %q instead of %q", r.Answer.Description, r.Ask.Description)
 	case r.op.effect == create && r.Answer.MultiRegion != r.Ask.MultiRegion:
 		return fmt.Sprintf("with MultiRegion=%t returned MultiRegion=%t", r.Ask.MultiRegion, r.Answer.MultiRegion)
-	case r.op.effect == create && a.identifiesWrites && (r.Answer.Spec != r.Ask.Spec || r.Answer.Usage != r.Ask.Usage):
+	case r.op.effect == create && a.identifiesWrites &&
+		(r.Answer.Spec != r.Ask.Spec || r.Answer.Usage != r.Ask.Usage):
 		return fmt.Sprintf("of a %s key for %s returned %v",
 			cmp.Or(r.Ask.Spec, "SYMMETRIC_DEFAULT"), cmp.Or(r.Ask.Usage, encryption), new(kindOf(&r.Answer)))
 	case r.op.effect == create && r.Answer.MultiRegion && r.Answer.Primary != r.Region:
@@ -192,7 +193,7 @@ func (a *analysis) wrongError(r *request) string {
 		return fmt.Sprintf("failed with %s, which AWS declares neither for it nor for all operations", r.Code)
 	case r.Code == kmsapi.DryRunOperationException && !r.Ask.DryRun && a.detailed:
 		return "failed with DryRunOperationException, although DryRun was not set"
-	case isStateError && r.op.accepted() == live:
+	case isStateError && r.op.accepted() == existing:
 		return "failed with KMSInvalidStateException, although every key state allows it"
 	case r.Code == kmsapi.DisabledException && r.op.accepted()&disabled != 0:
 		return "failed with DisabledException, although it accepts a disabled key"

@@ -2,9 +2,9 @@ package clients
 
 import "slices"
 
-// returns says when a key may arrive in its Region disabled. A recovered Region disables a key that it has had
+// regionReturns says when a key may arrive in its Region disabled. A recovered Region disables a key that it has had
 // before (rule R13).
-type returns struct {
+type regionReturns struct {
 	from      int64      // the first recovery of the Region that can affect the key
 	losses    []interval // each restore or takeover, in any Region
 	additions []*request // the successful requests that added the Region to the key
@@ -35,7 +35,7 @@ func (a *analysis) findReturns(m *member) {
 }
 
 // possibleIn reports whether a response in window v may show a key that has arrived disabled.
-func (r *returns) possibleIn(v interval) bool {
+func (r *regionReturns) possibleIn(v interval) bool {
 	sinceAddition := interval{always, v.end}
 	for _, addition := range r.additions {
 		if addition.End < v.start {

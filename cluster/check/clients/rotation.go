@@ -39,13 +39,13 @@ func (f *family) findRotationSchedules() {
 		end := replacedBy(writes, always, shortestPeriod)
 		f.schedules = append(f.schedules, rotationSchedule{period: shortestPeriod, mayLast: interval{0, end}})
 	}
-	settled := always              // when the earlier writes have all taken effect, or failed to
+	resolvedAt := always           // when the earlier writes have all taken effect, or failed to
 	var inForce *rotationSchedule  // the schedule that the earlier writes have certainly left
 	var longestSoFar time.Duration // the longest period that an earlier write may have left
 	for i, r := range writes {
 		later := writes[i+1:]
-		alone := r.ok() && settled < r.Start && (len(later) == 0 || later[0].Start > r.End)
-		settled = max(settled, r.lastEffect())
+		alone := r.ok() && resolvedAt < r.Start && (len(later) == 0 || later[0].Start > r.End)
+		resolvedAt = max(resolvedAt, r.lastEffect())
 		if alone && inForce != nil && r.keeps(inForce.period) {
 			continue
 		}
@@ -97,7 +97,7 @@ func (a *analysis) mayHaveRotated(f *family, n int, r *request) bool {
 		}
 	}
 	if f.creation == nil { // the key may be older than the history
-		mayBeStale := func(s sighting) bool { return !s.req.strong() }
+		mayBeStale := func(s materialRead) bool { return !s.req.strong() }
 		if (f.multi && f.start == nil) || slices.ContainsFunc(f.materials, mayBeStale) {
 			return true // a replica or a stale read can show any number of materials from before the history
 		}

@@ -24,7 +24,7 @@ func (a *analysis) addSharedSteps(f *family) {
 	for _, r := range f.requests {
 		if r.ok() || r.mayWrite() {
 			a.addRotationSteps(f, r)
-			a.addSighting(f, r)
+			a.addMaterialRead(f, r)
 		}
 	}
 }
@@ -43,11 +43,11 @@ func (a *analysis) sharedObject(f *family, name, property string) *object {
 
 // quietBefore returns the time of the last mark "quiet" before t that applies to the key.
 func (f *family) quietBefore(t int64) int64 {
-	n := countWhile(f.quiets, func(quiet history.Mark) bool { return quiet.At <= t })
+	n := countWhile(f.quietMarks, func(quiet history.Mark) bool { return quiet.At <= t })
 	if n == 0 {
 		return always
 	}
-	return f.quiets[n-1].At
+	return f.quietMarks[n-1].At
 }
 
 // convergedBefore returns the last time before t at which the Regions are known to have agreed about the key.
@@ -77,7 +77,7 @@ func (f *family) atPrimary(r *request) bool {
 	if !f.multi || f.provesPrimary(r) {
 		return true
 	}
-	tenure, known := f.tenures[r.Region]
+	tenure, known := f.primaryPeriods[r.Region]
 	if known && tenure.start < r.Start && r.End < tenure.end {
 		return true
 	}
@@ -87,7 +87,7 @@ func (f *family) atPrimary(r *request) bool {
 
 // isSurelyPrimary reports whether the Region of r must have accepted a request that only the primary does.
 func (f *family) isSurelyPrimary(r *request) bool {
-	isStale := r.floor < r.Start
+	isStale := r.freshFrom < r.Start
 	return !f.multi || (!isStale && !f.mayBeSuspended(r.End) && f.atPrimary(r))
 }
 
@@ -106,9 +106,9 @@ func (f *family) readStep(r *request, atPrimary bool) step {
 	s.monotonicInRegion = r.strong()
 	if !atPrimary || !r.strong() {
 		s.lagging = true
-		s.floor = always
+		s.freshFrom = always
 		if r.strong() {
-			s.floor = min(f.convergedBefore(r.Start), r.Start-1)
+			s.freshFrom = min(f.convergedBefore(r.Start), r.Start-1)
 		}
 	}
 	return s
@@ -132,24 +132,24 @@ func (a *analysis) addPrimarySteps(f *family) {
 	}
 	if f.origin() == nil {
 		a.ignorePrimaryUntilConverged(f)
-		f.findTenures()
+		f.findPrimaryPeriods()
 	}
 }
 
-// findTenures finds when each Region must have been the primary of a key with an unknown starting state, so that its
-// reads of the other shared properties must be current.
+// findPrimaryPeriods finds when each Region must have been the primary of a key with an unknown starting state, so that
+// its reads of the other shared properties must be current.
 //
 // A handoff from before the history can take the role away, but only a later request can return it. Until the first
 // such request, a Region is therefore the primary between any two responses that prove it. If DescribeKey proves it,
 // no handoff is in progress, so the Region also stays the primary.
-func (f *family) findTenures() {
+func (f *family) findPrimaryPeriods() {
 	limit := min(f.firstHandoff, f.firstGap())
-	f.tenures = map[string]interval{}
+	f.primaryPeriods = map[string]interval{}
 	for _, r := range f.requests {
 		if r.End >= limit || !r.strong() || !f.provesPrimary(r) {
 			continue
 		}
-		tenure, known := f.tenures[r.Region]
+		tenure, known := f.primaryPeriods[r.Region]
 		if !known {
 			tenure = interval{r.End, r.End}
 		}
@@ -157,7 +157,7 @@ func (f *family) findTenures() {
 		if r.Operation == "DescribeKey" {
 			tenure.end = limit
 		}
-		f.tenures[r.Region] = tenure
+		f.primaryPeriods[r.Region] = tenure
 	}
 }
 
@@ -165,11 +165,11 @@ func (f *family) findTenures() {
 // first converge. Before that, requests from before the history can move it, and no response needs to show them.
 func (a *analysis) ignorePrimaryUntilConverged(f *family) {
 	converged := never
-	if len(f.quiets) > 0 {
-		converged = f.quiets[0].At
+	if len(f.quietMarks) > 0 {
+		converged = f.quietMarks[0].At
 	}
 
-	var judged []*step
+	var checked []*step
 	shown := map[string]bool{} // the Regions that were, or were to become, the primary
 	for _, s := range f.primary.steps {
 		if s.read != nil {
@@ -177,16 +177,16 @@ func (a *analysis) ignorePrimaryUntilConverged(f *family) {
 		}
 		switch {
 		case s.gap || s.start >= converged || !s.req.ok(): // a write without a response can take effect later
-			judged = append(judged, s)
+			checked = append(checked, s)
 		case s.write != nil:
 			shown[*s.write] = true
 			s.req.excuse("the key's primary is unknown until the Regions converge")
 		}
 	}
-	if len(shown) > 1 && len(judged) < len(f.primary.steps) {
+	if len(shown) > 1 && len(checked) < len(f.primary.steps) {
 		a.noteUnknownStart(f, "which Region is its primary is unknown until the Regions converge")
 	}
-	f.primary.steps = judged
+	f.primary.steps = checked
 }
 
 // addHandoffs models each UpdatePrimaryRegion as a write to f.primary, the register that holds the key's
@@ -279,7 +279,7 @@ func (f *family) addPrimaryAfterHandoff(oldPrimary string, over *step) {
 		return
 	}
 	t := over.end + 1
-	repeated := step{req: over.req, interval: interval{t, t}, floor: t}
+	repeated := step{req: over.req, interval: interval{t, t}, freshFrom: t}
 	f.primary.add(repeated.reading(is(oldPrimary)))
 }
 
@@ -306,7 +306,7 @@ func (f *family) handoffEnd(r *request, notUpdating witnessList) int64 {
 	if witness := notUpdating.after(r.End); witness != nil {
 		end = witness.end
 	}
-	for _, quiet := range f.quiets {
+	for _, quiet := range f.quietMarks {
 		if quiet.Since > r.End {
 			end = min(end, quiet.At-1)
 		}
@@ -322,8 +322,8 @@ func (a *analysis) mayAbort(f *family, r *request, v interval) bool {
 		return true
 	}
 	mayChangePolicy := firstStart(target.writesIn("PutKeyPolicy")) <= v.end
-	mayBeDenied := a.mayBeUnanswered(r) || mayChangePolicy || anyOverlaps(a.identity, v)
-	return mayBeDenied || f.mayBeSuspended(v.end) || target.mayBe(disabled|pendingImport|doomed, v)
+	mayBeDenied := a.mayLackPrecheck(r) || mayChangePolicy || anyOverlaps(a.identity, v)
+	return mayBeDenied || f.mayBeSuspended(v.end) || target.mayBe(disabled|pendingImport|deleting, v)
 }
 
 // addMemberSteps models the list of Regions of multi-Region key f, with one register per Region that is
@@ -338,7 +338,7 @@ func (a *analysis) addMemberSteps(f *family) {
 		listed[region] = a.sharedObject(f, "the member in "+region, noProperty)
 		// A Region can leave the list without a request, from the time at which its key may be deleted
 		// (deletable) or it may decline to create the replica (refusable).
-		listed[region].vanishes = func(string) int64 { return min(m.deletable, m.refusable) }
+		listed[region].vanishes = func(string) int64 { return min(m.deletable, m.rejectableFrom) }
 		listed[region].excuseForLoss = func(t int64) string {
 			if t < m.deletable {
 				return "a Region that did not respond to ReplicateKey may have declined the replica"
@@ -458,7 +458,7 @@ func showsRotation(r *request) bool {
 		return status != nil
 	}
 	mayBeManaged := f.mayBeManaged() && len(f.writes["EnableKeyRotation"])+len(f.writes["DisableKeyRotation"]) == 0
-	return !mayBeManaged && !r.key.mayBe(pendingDeletion, interval{r.floor, r.End})
+	return !mayBeManaged && !r.key.mayBe(pendingDeletion, interval{r.freshFrom, r.End})
 }
 
 func (a *analysis) addRotationObjects(f *family) {

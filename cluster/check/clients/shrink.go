@@ -23,7 +23,7 @@ func (x search) shrink(all []*step, f failure) []*step {
 		return result == porcupine.Illegal
 	}
 	steps := all[f.start:f.end]
-	bounds := cuts(steps, 1)
+	bounds := splitPoints(steps, 1)
 	n := countWhile(bounds[:len(bounds)-1], func(end int) bool { return !fails(f.from, steps[:end]) })
 	steps = steps[:bounds[n]]
 

@@ -115,7 +115,7 @@ func (f *family) mayPrecedeStart(r *request) bool {
 	if f.start == nil || r.stored != nil {
 		return false
 	}
-	return r.floor <= f.start.End || (r.key.start != nil && r.floor <= r.key.start.End)
+	return r.freshFrom <= f.start.End || (r.key.start != nil && r.freshFrom <= r.key.start.End)
 }
 
 // firstReplica returns from when a key with an origin may have a replica.
@@ -150,8 +150,8 @@ func (f *family) earlierRotations() int {
 	return len(f.start.stored.Answer.Rotations)
 }
 
-// startsDoomed reports whether the key's deletion is scheduled in its starting state.
-func (m *member) startsDoomed() bool { return m.start != nil && successStates(m.start)&doomed != 0 }
+// startsDeleting reports whether the key's deletion is scheduled in its starting state.
+func (m *member) startsDeleting() bool { return m.start != nil && successStates(m.start)&deleting != 0 }
 
 // startingGrants returns a read for each grant in the key's starting state, with the parameters of its CreateGrant.
 func (m *member) startingGrants() []*request {

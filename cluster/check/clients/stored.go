@@ -122,11 +122,11 @@ func readsOf(state *history.Entry) []*request {
 		storedRead(state, "ListKeyRotations", history.Response{Rotations: all.Rotations, More: all.More}))
 }
 
-func storedRead(state *history.Entry, operation string, answer history.Response) *request {
+func storedRead(state *history.Entry, operation string, response history.Response) *request {
 	e := *state
 	e.Operation = operation
 	e.Ask = history.Request{Key: state.Answer.Key}
-	e.Answer = answer
+	e.Answer = response
 	e.Details = nil
 	r := newRequest(&e, "")
 	r.stored = state

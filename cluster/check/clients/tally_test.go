@@ -54,13 +54,13 @@ func TestViolationsAreCountedByOperation(t *testing.T) {
 // The first attempt of a write can arrive after its retry was rejected, so the retry's error code shows nothing.
 func TestWriteWithUnknownOutcomeIgnoresItsCode(t *testing.T) {
 	alias, target := history.Request{Alias: "alias/a"}, history.Request{Alias: "alias/a", Target: "k"}
-	late := func(operation, code string, ask history.Request) history.Entry {
-		return history.Entry{Operation: operation, Ask: ask, Outcome: history.Unknown, Code: code}
+	late := func(operation, code string, params history.Request) history.Entry {
+		return history.Entry{Operation: operation, Ask: params, Outcome: history.Unknown, Code: code}
 	}
 	create := history.Entry{Operation: "CreateAlias", Ask: target}
 	remove := history.Entry{Operation: "DeleteAlias", Ask: alias}
 	found := history.Entry{Operation: "DescribeKey", Ask: alias, Answer: history.Response{Key: "k", State: "Enabled"}}
-	missing := history.Entry{Operation: "DescribeKey", Ask: alias, Outcome: history.Fault, Code: kmsapi.NotFoundException}
+	missing := history.Entry{Operation: "DescribeKey", Ask: alias, Outcome: history.Rejected, Code: kmsapi.NotFoundException}
 	for name, h := range map[string]*history.History{
 		"DeleteAlias": sequential(late("DeleteAlias", kmsapi.NotFoundException, alias), create, missing),
 		"CreateAlias": sequential(create, late("CreateAlias", kmsapi.AlreadyExistsException, target), remove, found),

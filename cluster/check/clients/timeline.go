@@ -95,16 +95,16 @@ type window[V any] struct {
 	end       int64
 }
 
-// between returns the window of a read that ends at end, and sees what ended before floor.
-func (t *timeline[V]) between(floor, end int64) window[V] {
-	n := countWhile(t.anchors, func(a anchor[V]) bool { return a.end < floor })
+// between returns the window of a read that ends at end, and sees what ended before freshFrom.
+func (t *timeline[V]) between(freshFrom, end int64) window[V] {
+	n := countWhile(t.anchors, func(a anchor[V]) bool { return a.end < freshFrom })
 	latest := t.anchors[max(n, 1)-1].latest
 	return window[V]{lastKnown: latest, end: end}
 }
 
 // coveredBy returns the window of read s, which must see everything that its session token covers.
 func (t *timeline[V]) coveredBy(s *step) window[V] {
-	log, seq, _ := history.ParseSessionToken(s.req.After)
+	log, seq, _ := history.ParseSessionToken(s.req.SentToken)
 	anchors := t.byLog[log]
 	latest := t.anchors[0].latest
 	if n := countWhile(anchors, func(a anchor[V]) bool { return a.end < s.start && a.seq <= seq }); n > 0 {
@@ -231,12 +231,12 @@ func (m *member) isPrecise(s *step) bool {
 func (m *member) possibleBy(t int64) states {
 	f := m.family
 	handoffs := f.unseenHandoffs(t) || f.firstHandoff <= t
-	return anyState &^ onlyIf(!handoffs, updating) &^ onlyIf(t < f.knownUntil, unborn|scheduledEarlier)
+	return anyState &^ onlyIf(!handoffs, updating) &^ onlyIf(t < f.knownUntil, notYetCreated|scheduledEarlier)
 }
 
 // mayBe reports whether the key may be in one of the states s at some time in v.
 func (m *member) mayBe(s states, v interval) bool {
-	at := m.outlookIn(v)
+	at := m.backgroundIn(v)
 	_, ok := m.object.stateTimeline().mayHold(v, func(held states) bool { return m.reach(held, at)&s != 0 })
 	return ok
 }

@@ -140,16 +140,16 @@ func (r *replay) noteExchange(record *Record, t transition, e keyengine.FamilyEv
 	case family.Frozen:
 		r.noteConsent(record, t, handoffID{self, event.Attempt})
 	case family.HandoffRefused:
-		r.noteRefusedHandoff(record, t, handoffID{self, event.Attempt}, event.Reason)
+		r.noteRejectedHandoff(record, t, handoffID{self, event.Attempt}, event.Reason)
 	case family.HandoffAborted:
 		r.noteAbortedHandoff(record, t, e.Ref, event.Reason)
 	case family.KeyDisabled:
 		r.noteDisabling(record, t, self)
 	case family.ReplicaRefused:
-		r.noteRefusedReplica(record, t, self, event.Reason)
+		r.noteRejectedReplica(record, t, self, event.Reason)
 	case family.Orphaned:
 		if event.Reason != "" { // the refusal of a Region that holds material of the key
-			r.noteRefusedReplica(record, t, self, event.Reason)
+			r.noteRejectedReplica(record, t, self, event.Reason)
 		}
 	}
 }
@@ -176,7 +176,7 @@ func (r *replay) noteDisabling(record *Record, t transition, self memberID) {
 	r.outcomes = append(r.outcomes, outcome{r, record, "disables key " + self.KeyID, check})
 }
 
-func (r *replay) noteRefusedReplica(record *Record, t transition, self memberID, reason string) {
+func (r *replay) noteRejectedReplica(record *Record, t transition, self memberID, reason string) {
 	m := memberIn(t.after, t.region)
 	atQuota := keyengine.NewView(&r.state, r.place).Keys(self.Account) >= keyengine.MaxKeysPerAccount
 	r.needsCause(record, "refuses a replica", reason, memberID{self.Ref, t.after.Shared.Primary}, func() bool {
@@ -186,7 +186,7 @@ func (r *replay) noteRefusedReplica(record *Record, t transition, self memberID,
 	})
 }
 
-func (r *replay) noteRefusedHandoff(record *Record, t transition, id handoffID, reason string) {
+func (r *replay) noteRejectedHandoff(record *Record, t transition, id handoffID, reason string) {
 	r.declined[id] = true
 	lastObstacle, hadObstacle := r.obstacles[id.target]
 	request := cmp.Or(t.before.Shared.Handoff, &family.Handoff{})

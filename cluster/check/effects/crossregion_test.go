@@ -52,15 +52,15 @@ func changeRequest(r *family.Record, change func(*family.Init)) {
 	}
 }
 
-func refuseReplica(e *editor, policy string) {
+func rejectReplica(e *editor, policy string) {
 	endWith(e, west, func(created family.ReplicaCreated) family.Event {
 		changeRequest(&created.Record, func(init *family.Init) { init.Policy = policy })
 		return family.ReplicaRefused{Record: created.Record, Inc: created.Inc, Reason: "LimitExceededException"}
 	})
 }
 
-// refuseMove makes the replica refuse, after it has been given some policies at the given time since the request.
-func refuseMove(e *editor, since time.Duration, policies ...string) {
+// rejectMove makes the replica reject the move, after it has been given some policies at the given time since the request.
+func rejectMove(e *editor, since time.Duration, policies ...string) {
 	record, ref := endWith(e, west, func(frozen family.Frozen) family.Event {
 		return family.HandoffRefused{Attempt: frozen.Attempt, Reason: "Disabled"}
 	})
@@ -96,22 +96,22 @@ func (tc testCase) checkViolation(t *testing.T, run Run) {
 	}
 }
 
-func TestRefusalNeedsACause(t *testing.T) {
+func TestRejectionNeedsACause(t *testing.T) {
 	consents := func(*family.Status) {}
 	declines := func(s *family.Status) { s.Refused = s.Ready }
 	deniesMove := denying("UpdatePrimaryRegion")
 	run := recordRun(t)
 	for name, tc := range map[string]testCase{
-		"replica": {violation: "refuses a replica" + noCause, edit: func(e *editor) { refuseReplica(e, keyPolicy) }},
+		"replica": {violation: "refuses a replica" + noCause, edit: func(e *editor) { rejectReplica(e, keyPolicy) }},
 		"replica with a policy that the request lacks": {violation: noCause, edit: func(e *editor) {
-			refuseReplica(e, denying("PutKeyPolicy"))
+			rejectReplica(e, denying("PutKeyPolicy"))
 		}},
 		"replica that would lock its owner out": {edit: func(e *editor) {
-			refuseReplica(e, denying("PutKeyPolicy"))
+			rejectReplica(e, denying("PutKeyPolicy"))
 			delete(e.Logs, east)
 		}},
 		"replica after a recovery": {edit: func(e *editor) {
-			refuseReplica(e, keyPolicy)
+			rejectReplica(e, keyPolicy)
 			recovery := command{events: []keyengine.Event{keyengine.LifeBegun{Life: 2}}}
 			e.Logs[west] = append(e.Logs[west], Record{commands: []command{recovery}})
 		}},
@@ -123,19 +123,19 @@ func TestRefusalNeedsACause(t *testing.T) {
 			})
 		}},
 
-		"move":                          {violation: "become the primary" + noCause, edit: func(e *editor) { refuseMove(e, 0) }},
-		"move under another denial":     {violation: noCause, edit: func(e *editor) { refuseMove(e, 0, denying("Sign")) }},
-		"move that is denied":           {edit: func(e *editor) { refuseMove(e, -time.Second, deniesMove) }},
-		"move denied since the request": {edit: func(e *editor) { refuseMove(e, time.Second, deniesMove, keyPolicy) }},
+		"move":                          {violation: "become the primary" + noCause, edit: func(e *editor) { rejectMove(e, 0) }},
+		"move under another denial":     {violation: noCause, edit: func(e *editor) { rejectMove(e, 0, denying("Sign")) }},
+		"move that is denied":           {edit: func(e *editor) { rejectMove(e, -time.Second, deniesMove) }},
+		"move denied since the request": {edit: func(e *editor) { rejectMove(e, time.Second, deniesMove, keyPolicy) }},
 		"move denied before the request": {violation: noCause, edit: func(e *editor) {
-			refuseMove(e, -time.Second, deniesMove, keyPolicy)
+			rejectMove(e, -time.Second, deniesMove, keyPolicy)
 		}},
 
 		"abort":                      {violation: "aborts a move" + noCause, edit: func(e *editor) { abortMove(e, 0, consents) }},
 		"abort at the time limit":    {edit: func(e *editor) { abortMove(e, handoffLimit, consents) }},
 		"abort after a false report": {violation: noCause, edit: func(e *editor) { abortMove(e, 0, declines) }},
 		"abort after a refusal": {edit: func(e *editor) {
-			refuseMove(e, 0, deniesMove)
+			rejectMove(e, 0, deniesMove)
 			abortMove(e, 0, declines)
 		}},
 	} {

@@ -16,7 +16,7 @@ import (
 type testCase struct {
 	edit      func(*editor)
 	violation string // a regular expression; empty if the run must pass
-	unjudged  string // the reason for one write of a run that passes
+	skipped   string // the reason for one write of a run that passes
 }
 
 func runCases(t *testing.T, cases map[string]testCase) {
@@ -40,8 +40,8 @@ func runCases(t *testing.T, cases map[string]testCase) {
 				t.Errorf("got the violation %q, want none", v.Violation)
 			}
 			checked, notes := len(run.Writes), ""
-			if tc.unjudged != "" {
-				checked, notes = checked-1, "1 unjudged: "+tc.unjudged
+			if tc.skipped != "" {
+				checked, notes = checked-1, "1 unjudged: "+tc.skipped
 			}
 			if v.Checked != checked {
 				t.Errorf("checked %d writes, want %d", v.Checked, checked)
@@ -93,7 +93,7 @@ func TestResponseDiffersFromLog(t *testing.T) {
 	}
 	runCases(t, map[string]testCase{
 		"without a recovery":             {violation: differs, edit: changeResponse},
-		"that a recovery discarded":      {unjudged: lostRecord, edit: recovery(2, 0)},
+		"that a recovery discarded":      {skipped: lostRecord, edit: recovery(2, 0)},
 		"before the discarded records":   {violation: differs, edit: recovery(2, 1)},
 		"in the life after the recovery": {violation: differs, edit: recovery(1, 0)},
 	})
@@ -143,11 +143,11 @@ func TestUnidentifiedWrite(t *testing.T) {
 	}
 	runCases(t, map[string]testCase{
 		"without a cause": {violation: "has DisableKey .* matches no client's request", edit: forget},
-		"under the rule lost-response": {unjudged: unidentified, edit: func(e *editor) {
+		"under the rule lost-response": {skipped: unidentified, edit: func(e *editor) {
 			forget(e)
 			e.IgnoresInvocations = true
 		}},
-		"on real processes": {unjudged: otherClient, edit: func(e *editor) {
+		"on real processes": {skipped: otherClient, edit: func(e *editor) {
 			forget(e)
 			e.RealProcesses = true
 		}},

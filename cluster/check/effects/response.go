@@ -29,7 +29,7 @@ func (r *replay) checkResponses(w *trackedWrite) {
 			continue
 		}
 		if r.isLost(a.position) {
-			r.unjudged[lostRecord]++
+			r.skipped[lostRecord]++
 			return
 		}
 		seq := w.executions[0].seq
@@ -65,9 +65,9 @@ func (r *replay) checkUnidentified(record *Record, c command) {
 	switch {
 	case c.dedupKey == "" || precedesLoad || isUnrecorded:
 	case r.IgnoresInvocations:
-		r.unjudged[unidentified]++
+		r.skipped[unidentified]++
 	case r.RealProcesses:
-		r.unjudged[otherClient]++
+		r.skipped[otherClient]++
 	default:
 		r.report(c.operation, record.Applied,
 			"log record %d has %s as request %s, whose idempotency key matches no client's request",

@@ -263,13 +263,13 @@ func (d digest) request(f fields) Request {
 		req.Spec = omitIfEqual(cmp.Or(f.text("KeySpec"), f.text("CustomerMasterKeySpec")), "SYMMETRIC_DEFAULT")
 		req.Usage = omitIfEqual(f.text("KeyUsage"), "ENCRYPT_DECRYPT")
 	}
-	// Named keeps the identifier as it was sent, if it says more than the key ID or alias, as an ARN does.
+	// SentID keeps the identifier as it was sent, if it says more than the key ID or alias, as an ARN does.
 	req.Key, req.Alias = parseKeyRef(named)
-	req.Named = omitIfEqual(named, cmp.Or(req.Key, req.Alias))
+	req.SentID = omitIfEqual(named, cmp.Or(req.Key, req.Alias))
 	if name := f.text("AliasName"); name != "" {
 		req.Alias = name
 		req.Target, _ = parseKeyRef(f.text("TargetKeyId"))
-		req.Named = omitIfEqual(f.text("TargetKeyId"), req.Target)
+		req.SentID = omitIfEqual(f.text("TargetKeyId"), req.Target)
 	}
 	return req
 }

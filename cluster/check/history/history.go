@@ -77,12 +77,12 @@ type Part struct {
 // Outcome is the result of a request from the client's point of view.
 type Outcome string
 
-// Request outcomes. Fault means that the request was rejected with an API error. Unknown means that
+// Request outcomes. Rejected means that the request got an API error. Unknown means that
 // it may have taken effect, or may still do so.
 const (
-	OK      Outcome = "ok"
-	Fault   Outcome = "fault"
-	Unknown Outcome = "unknown"
+	OK       Outcome = "ok"
+	Rejected Outcome = "fault"
+	Unknown  Outcome = "unknown"
 )
 
 // An Entry records one KMS request, including all its retries.
@@ -93,7 +93,7 @@ type Entry struct {
 	Account   string   `json:"account,omitempty"` // caller's account; empty if default or unknown
 	Level     string   `json:"level,omitempty"`   // requested consistency level; empty for the default
 	Session   string   `json:"session,omitempty"` // session token in the response
-	After     string   `json:"after,omitempty"`   // session token sent with the request
+	SentToken string   `json:"after,omitempty"`   // session token
 	Operation string   `json:"op"`
 	Start     int64    `json:"start"` // monotonic nanoseconds since recording began
 	End       int64    `json:"end"`
@@ -123,8 +123,8 @@ type Entry struct {
 
 	// Caller is [Root], or the ARN of another principal. It is empty if the response did not name the caller.
 	Caller string `json:"caller,omitempty"`
-	// Soft is set if the node allowed the requests that policies deny.
-	Soft bool `json:"soft,omitempty"`
+	// SoftAuth is set if the node allowed the requests that policies deny.
+	SoftAuth bool `json:"soft,omitempty"`
 	// Line is the entry's line number. [Read] sets it.
 	Line int `json:"line,omitempty"`
 	// File is the name of the entry's file, if the history was joined from several. Each has its own HMAC key.
@@ -158,9 +158,9 @@ type Request struct {
 	DryRun      bool   `json:"dryRun,omitempty"`
 	Page        bool   `json:"page,omitempty"` // the request has a pagination marker
 
-	// Named is the identifier from which Key, Alias or Target was taken, if it differs from it. An
+	// SentID is the identifier from which Key, Alias or Target was taken, if it differs from it. An
 	// ARN also names a Region and an account.
-	Named       string     `json:"named,omitempty"`
+	SentID      string     `json:"named,omitempty"`
 	Tags        *TagChange `json:"tags,omitempty"`
 	Policy      string     `json:"policy,omitempty"`     // see [DefaultPolicy]
 	PolicyName  string     `json:"policyName,omitempty"` // empty for "default"
@@ -343,9 +343,9 @@ func (e *Entry) validate() error {
 		return errors.New(`the call has no "client" or "region" field`)
 	case e.Start < 0 || e.End < e.Start:
 		return fmt.Errorf("invalid call interval from %d to %d: start must be between 0 and end", e.Start, e.End)
-	case e.Outcome != OK && e.Outcome != Fault && e.Outcome != Unknown:
+	case e.Outcome != OK && e.Outcome != Rejected && e.Outcome != Unknown:
 		return fmt.Errorf("outcome %q is not one of ok, fault, unknown", e.Outcome)
-	case e.Outcome == Fault && e.Code == "":
+	case e.Outcome == Rejected && e.Code == "":
 		return errors.New(`a call with outcome "fault" requires a "code" field`)
 	}
 	return nil
@@ -371,7 +371,7 @@ func (e Entry) String() string {
 		response, _ := json.Marshal(e.Answer)
 		// Label the ID of the key material, so that readers do not mistake it for the secret.
 		b.WriteString(strings.Replace(string(response), `"material":`, `"materialId":`, 1))
-	case Fault:
+	case Rejected:
 		b.WriteString(e.Code)
 	default:
 		b.WriteString("unknown " + e.Code)

@@ -119,8 +119,8 @@ func TestRecordedCalls(t *testing.T) {
 	if e[2].Outcome != Unknown {
 		t.Errorf("third request: outcome = %v, want %v", e[2].Outcome, Unknown)
 	}
-	if e[3].Outcome != Fault {
-		t.Errorf("fourth request: outcome = %v, want %v", e[3].Outcome, Fault)
+	if e[3].Outcome != Rejected {
+		t.Errorf("fourth request: outcome = %v, want %v", e[3].Outcome, Rejected)
 	}
 	if e[3].Code != "DisabledException" {
 		t.Errorf("fourth request: error = %q, want %q", e[3].Code, "DisabledException")
@@ -128,8 +128,8 @@ func TestRecordedCalls(t *testing.T) {
 	if e[3].Session != "us-east-1.1.41" {
 		t.Errorf("fourth request: session token = %q, want us-east-1.1.41", e[3].Session)
 	}
-	if e[0].After != "" || e[1].After != "us-east-1.1.41" {
-		t.Errorf("tokens sent %q, %q", e[0].After, e[1].After)
+	if e[0].SentToken != "" || e[1].SentToken != "us-east-1.1.41" {
+		t.Errorf("tokens sent %q, %q", e[0].SentToken, e[1].SentToken)
 	}
 	if strings.Join(levels, " ") != "session session session session" || strings.Join(sessions[:2], " ") != " us-east-1.1.41" {
 		t.Errorf("levels %q, sessions %q", levels, sessions)
@@ -164,8 +164,8 @@ func TestTokenOnlyAtSessionLevel(t *testing.T) {
 			t.Fatal(err)
 		}
 		for i, e := range h.Entries {
-			if e.After != "" || sent[i] != "" {
-				t.Errorf("level %q: call %d recorded token %q and sent %q, want none", level, i, e.After, sent[i])
+			if e.SentToken != "" || sent[i] != "" {
+				t.Errorf("level %q: call %d recorded token %q and sent %q, want none", level, i, e.SentToken, sent[i])
 			}
 		}
 	}
@@ -187,7 +187,7 @@ func recordedToken(t *testing.T, token string) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return h.Entries[0].After
+	return h.Entries[0].SentToken
 }
 
 // TestBlobCoversContext checks that a Decrypt request matches the request that produced its
@@ -248,17 +248,17 @@ func TestObservedCalls(t *testing.T) {
 		}
 	}
 	for _, c := range []struct {
-		status int
-		answer string
-		want   Outcome
+		status   int
+		response string
+		want     Outcome
 	}{
 		{200, `{}`, OK},
-		{400, `{"__type":"NotFoundException"}`, Fault},
+		{400, `{"__type":"NotFoundException"}`, Rejected},
 		{400, `{"__type":"ThrottlingException"}`, Unknown}, // an earlier attempt may have succeeded
 		{500, `{"__type":"KMSInternalException"}`, Unknown},
 		{0, ``, Unknown},
 	} {
-		request.Status, request.Answer, request.Header = c.status, []byte(c.answer), http.Header{}
+		request.Status, request.Answer, request.Header = c.status, []byte(c.response), http.Header{}
 		r.Observe(request)
 		if err := r.Close(); err != nil {
 			t.Fatal(err)
@@ -269,10 +269,10 @@ func TestObservedCalls(t *testing.T) {
 		}
 		e := h.Entries[len(h.Entries)-1]
 		if e.Outcome != c.want {
-			t.Errorf("response %d %s: outcome = %v, want %v", c.status, c.answer, e.Outcome, c.want)
+			t.Errorf("response %d %s: outcome = %v, want %v", c.status, c.response, e.Outcome, c.want)
 		}
 		if e.Ask.Description != "d" {
-			t.Errorf("response %d %s: recorded description = %q, want d", c.status, c.answer, e.Ask.Description)
+			t.Errorf("response %d %s: recorded description = %q, want d", c.status, c.response, e.Ask.Description)
 		}
 	}
 }
@@ -327,7 +327,7 @@ func TestRecorderListsUsedKeys(t *testing.T) {
 	}
 	var used, rejected, keyless Entry
 	used.Outcome, used.Ask.Key = OK, "used"
-	rejected.Outcome, rejected.Ask.Key = Fault, "rejected"
+	rejected.Outcome, rejected.Ask.Key = Rejected, "rejected"
 	keyless.Outcome = OK
 	for _, e := range []Entry{used, rejected, keyless} {
 		r.Add(e)

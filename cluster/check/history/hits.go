@@ -63,7 +63,7 @@ func (e *Entry) endedWith(hit Hit) bool {
 	if hit.Effect == "short-page" {
 		return e.Answer.More
 	}
-	return e.Outcome == Fault && e.Code == hit.Code
+	return e.Outcome == Rejected && e.Code == hit.Code
 }
 
 // lostAttempt returns the attempt of write e whose response was lost. The node has ignored its invocation ID, so it is

@@ -68,17 +68,17 @@ func (r *Recorder) Middleware(c Client) func(*middleware.Stack) error {
 					Account:   omitIfEqual(c.Account, DefaultAccount),
 					Operation: op,
 					Start:     r.Now(),
-					Ask:       r.digest.request(request), // the parameters, with secrets replaced by HMACs
+					Ask:       r.digest.request(request), // replaces secrets with HMACs
 				}
 				e.setConsistencyLevel(c.Level, c.DefaultLevel)
 				if sendsToken {
-					e.After = tokens.newest() // the token that this request carries
+					e.SentToken = tokens.newest() // the token that this request carries
 				}
 				out, meta, err = next.HandleInitialize(ctx, in)
 				e.End = r.Now()
 				r.setOutcome(&e, request, out.Result, meta, err)
 				e.noteAttempts(meta)
-				if c.Direct && e.Outcome == Fault && leftAttempt(op, meta) {
+				if c.Direct && e.Outcome == Rejected && leftAttempt(op, meta) {
 					e.Outcome = Unknown
 				}
 				tokens.observe(e.Session) // the token in the response
@@ -151,7 +151,7 @@ func (e *Entry) setResponseHeaders(h http.Header) {
 	if strings.HasSuffix(e.Caller, ":iam::"+cmp.Or(e.Account, DefaultAccount)+":root") {
 		e.Caller = Root
 	}
-	e.Soft = h.Get("X-Meridian-Authorization") == "soft"
+	e.SoftAuth = h.Get("X-Meridian-Authorization") == "soft"
 	if h.Get("X-Meridian-Stale-Position") != "" {
 		e.Injected = StaleRead
 	}

@@ -21,7 +21,7 @@ func TestOutcomeOfRejectedRetry(t *testing.T) {
 		direct   bool
 		failures int64
 		want     Outcome
-	}{{false, 1, Fault}, {true, 0, Fault}, {true, 1, Unknown}} {
+	}{{false, 1, Rejected}, {true, 0, Rejected}, {true, 1, Unknown}} {
 		var file bytes.Buffer
 		r, err := NewRecorder(&file, Header{})
 		if err != nil {

@@ -77,6 +77,6 @@ func (req *Request) setRetiredGrant(response http.Header) {
 		return
 	}
 	req.Key, _ = parseKeyRef(keyARN)
-	req.Named = keyARN
+	req.SentID = keyARN
 	req.Grant = grant
 }

@@ -42,7 +42,7 @@ func Check(run Run) clients.Verdict {
 	v := clients.Verdict{Judge: Name, Unit: "Regions and links"}
 	bound := 20*time.Second + 20*run.ElectionTimeout // the recovery times that docs/reliability.md guarantees
 	var exceeded []string
-	judge := func(what string, all, unexcused stall) {
+	checkStall := func(what string, all, unexcused stall) {
 		v.Checked++
 		v.Notes = append(v.Notes, fmt.Sprintf("%s stalled for at most %s, and %s without an excuse",
 			what, all.length(), unexcused.length()))
@@ -54,7 +54,7 @@ func Check(run Run) clients.Verdict {
 	excused := newExcuses(&run)
 	for _, r := range run.Regions {
 		if stalls := writeStalls(run.Writes, r.Name); len(stalls) > 0 {
-			judge("writes in "+r.Name, longest(stalls, nil), longest(stalls, excused.writes[r.Name]))
+			checkStall("writes in "+r.Name, longest(stalls, nil), longest(stalls, excused.writes[r.Name]))
 		} else if len(run.Writes) > 0 {
 			v.Notes = append(v.Notes, "unjudged: no write went through the gateway to "+r.Name)
 		}
@@ -65,7 +65,7 @@ func Check(run Run) clients.Verdict {
 		// An acknowledged key waits for the peer's own update, which may depend on any other link.
 		unexcused := longer(longest(unacknowledged, excused.links[l]), longest(pending, excused.anyLink))
 		all := longest(slices.Concat(pending, unacknowledged), nil)
-		judge("replication from "+l.from+" to "+l.to, all, unexcused)
+		checkStall("replication from "+l.from+" to "+l.to, all, unexcused)
 	}
 
 	if len(exceeded) > 0 && !run.MeasureOnly {

@@ -46,7 +46,7 @@ const maxPause = int64(5 * time.Second)
 // writes, because a Region that can commit nothing may still reject a request.
 func writeStalls(all []*history.Entry, region string) (stalls []stall) {
 	writes := slices.DeleteFunc(slices.Clone(all), func(e *history.Entry) bool {
-		return e.Region != region || e.Outcome == history.Fault
+		return e.Region != region || e.Outcome == history.Rejected
 	})
 	slices.SortFunc(writes, func(a, b *history.Entry) int { return cmp.Compare(a.Start, b.Start) })
 

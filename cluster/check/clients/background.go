@@ -2,9 +2,9 @@ package clients
 
 import "fmt"
 
-// An outlook says how a key can change without a request, in the window of time that one response may show. It
+// A background says how a key can change without a request, in the window of time that one response may show. It
 // depends only on the requests that had begun by the end of that window.
-type outlook struct {
+type background struct {
 	mayBeDeleted, mustBeDeleted       bool // if its waiting period has begun
 	mayBeAlone                        bool // its replicas may all be deleted
 	mayLoseMaterial, mustLoseMaterial bool
@@ -13,9 +13,9 @@ type outlook struct {
 	mayReturn                         bool // its Region may have lost it, and get it back disabled
 }
 
-func (m *member) outlookIn(v interval) outlook {
+func (m *member) backgroundIn(v interval) background {
 	f := m.family
-	at := outlook{
+	at := background{
 		mayBeAlone:      m.mayBeAlone(v),
 		mayLoseMaterial: m.mayLoseMaterial(v),
 		mayBeHandedOff:  f.unseenHandoffs(v.end),
@@ -31,12 +31,12 @@ func (m *member) outlookIn(v interval) outlook {
 }
 
 // ruledOut returns the states that scheduled work must have ended.
-func (at outlook) ruledOut() states {
+func (at background) ruledOut() states {
 	return onlyIf(at.mustBeDeleted, scheduled) | onlyIf(at.mustLoseMaterial, enabled|disabled)
 }
 
 // explainsState reports whether the key may have had one of the states need in w.
-func (m *member) explainsState(w window[states], need states, at outlook) (change[states], bool) {
+func (m *member) explainsState(w window[states], need states, at background) (change[states], bool) {
 	return m.object.stateTimeline().find(w, func(held states) bool {
 		return m.reach(held, at)&need&^at.ruledOut() != 0 || at.mayBeLost(need)
 	}, nil)
@@ -44,25 +44,25 @@ func (m *member) explainsState(w window[states], need states, at outlook) (chang
 
 // mayBeLost reports whether a response that needs one of the given states found no key, at a time when a takeover may
 // have removed it.
-func (at outlook) mayBeLost(need states) bool { return need == missing && at.takenOver }
+func (at background) mayBeLost(need states) bool { return need == missing && at.takenOver }
 
 // excuseFor returns the exception without which the key's states in w do not explain step s, or "".
 func (m *member) excuseFor(w window[states], s *step) string {
-	explains := func(need states, at outlook) bool {
+	explains := func(need states, at background) bool {
 		_, ok := m.explainsState(w, need, at)
 		return ok
 	}
-	if s.excuse != "" && !explains(s.expected, s.outlook) {
+	if s.excuse != "" && !explains(s.expected, s.background) {
 		return s.excuse
 	}
-	at := s.outlook
+	at := s.background
 	at.takenOver = false
 	at.mayReturn = false
-	if at != s.outlook && !explains(s.need, at) {
+	if at != s.background && !explains(s.need, at) {
 		return "a restore or takeover may have removed or replaced the key"
 	}
 	at.mayLoseMaterial = at.mayLoseMaterial && m.family.knowsImports(s.end)
-	if at != s.outlook && !explains(s.need, at) {
+	if at != s.background && !explains(s.need, at) {
 		return "key material that was imported outside the recording may have expired"
 	}
 	return ""
@@ -71,9 +71,9 @@ func (m *member) excuseFor(w window[states], s *step) string {
 // reportTiming reports step s, which the key's states in w do not explain, if the cause is scheduled work that was
 // early or late. It returns false if the cause is another one.
 func (a *analysis) reportTiming(checker string, m *member, w window[states], s *step) bool {
-	v := interval{s.floor, s.end}
-	isCause := func(change func(*outlook)) bool {
-		at := s.outlook
+	v := interval{s.freshFrom, s.end}
+	isCause := func(change func(*background)) bool {
+		at := s.background
 		change(&at)
 		_, ok := m.explainsState(w, s.need, at)
 		return ok
@@ -81,16 +81,16 @@ func (a *analysis) reportTiming(checker string, m *member, w window[states], s *
 	var problem, work string
 	var due *deadline
 	switch {
-	case isCause(func(at *outlook) { at.mustBeDeleted = false }):
+	case isCause(func(at *background) { at.mustBeDeleted = false }):
 		problem, work = "%s was not deleted in time", "its deletion"
 		due = m.overdueDeletion(v)
-	case isCause(func(at *outlook) { at.mustLoseMaterial = false }):
+	case isCause(func(at *background) { at.mustLoseMaterial = false }):
 		problem, work = "the material of %s did not expire in time", "its expiry"
 		due = m.overdueExpiry(v)
-	case isCause(func(at *outlook) { at.mayBeDeleted = true }):
+	case isCause(func(at *background) { at.mayBeDeleted = true }):
 		problem, work = "%s was deleted early", "its deletion"
 		due, _ = m.deletion.mayHold(v, func(d *deadline) bool { return d != nil && d.cause != nil })
-	case isCause(func(at *outlook) { at.mayLoseMaterial = true }):
+	case isCause(func(at *background) { at.mayLoseMaterial = true }):
 		problem, work = "the material of %s expired early", "its expiry"
 		due = m.nextExpiry(v)
 	}

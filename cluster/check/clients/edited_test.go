@@ -20,16 +20,16 @@ import (
 	"github.com/meridian-kms/meridian/region/peer/fault"
 )
 
-// A plantedCase edits a correct recording, usually its last request.
-type plantedCase struct {
+// An editedCase edits a correct recording, usually its last request.
+type editedCase struct {
 	use  func(server)
 	edit func(*history.History)
 	// want is a regular expression for the output of `meridian check`. It has the word "unjudged" if the edit is legal.
 	want string
 }
 
-// runPlanted checks that each unedited recording passes, and that the verdicts on the edited one match.
-func runPlanted(t *testing.T, o setup, cases map[string]plantedCase) {
+// runEdited checks that each unedited recording passes, and that the verdicts on the edited one match.
+func runEdited(t *testing.T, o setup, cases map[string]editedCase) {
 	t.Parallel()
 	o.regions = []string{east, west}
 	for name, tc := range cases {
@@ -74,8 +74,8 @@ func showLast(state string) func(*history.History) {
 	return editLast(func(e *history.Entry) { e.Answer.State = state })
 }
 
-// repeatAnswer gives the last request the response of the first successful one with the same operation.
-func repeatAnswer(h *history.History) {
+// repeatResponse gives the last request the response of the first successful one with the same operation.
+func repeatResponse(h *history.History) {
 	last := &h.Entries[len(h.Entries)-1]
 	i := slices.IndexFunc(h.Entries, func(e history.Entry) bool {
 		return e.Operation == last.Operation && e.Outcome == history.OK
@@ -130,7 +130,7 @@ func TestScheduledWorkIsOnTime(t *testing.T) {
 		s.ok(east, "DescribeKey", in)
 	}
 	newMaterial := editLast(func(e *history.Entry) { e.Answer.Material = "another" })
-	runPlanted(t, setup{}, map[string]plantedCase{
+	runEdited(t, setup{}, map[string]editedCase{
 		"a canceled deletion": {
 			func(s server) {
 				key, in := s.create(input{})
@@ -269,11 +269,11 @@ func TestResponsesFitTheirRequests(t *testing.T) {
 		e.Code = ""
 		e.Answer.Key = e.Ask.Key
 	})
-	runPlanted(t, setup{}, map[string]plantedCase{
+	runEdited(t, setup{}, map[string]editedCase{
 		"another key": {func(s server) {
 			describe(s)
 			describe(s)
-		}, repeatAnswer, "DescribeKey of key .* returned key"},
+		}, repeatResponse, "DescribeKey of key .* returned key"},
 		"a deletion that leaves the key enabled": {func(s server) {
 			_, in := s.create(input{})
 			s.ok(east, "ScheduleKeyDeletion", in)
@@ -338,7 +338,7 @@ func TestRejectedCiphertextOfImportedKey(t *testing.T) {
 		}
 	}
 	reject := failLast(kmsapi.InvalidCiphertextException)
-	runPlanted(t, setup{}, map[string]plantedCase{
+	runEdited(t, setup{}, map[string]editedCase{
 		"a takeover after every Region had the only material": {func(s server) {
 			key := create(s)
 			time.Sleep(time.Second)
@@ -397,27 +397,27 @@ func TestIsolation(t *testing.T) {
 			use(s, in)
 		}
 	}
-	runPlanted(t, setup{dropIn: true}, map[string]plantedCase{
+	runEdited(t, setup{dropIn: true}, map[string]editedCase{
 		"another account's alias": {
 			leak(func(s server, in input) {
 				s.ok(east, "CreateAlias", input{"AliasName": "alias/a", "TargetKeyId": in["KeyId"]})
 				s.as(otherAccount).want(kmsapi.NotFoundException, east, "DescribeKey", input{"KeyId": "alias/a"})
-			}), both(repeatAnswer, editLast(func(e *history.Entry) { e.Answer.Owner = history.DefaultAccount })),
+			}), both(repeatResponse, editLast(func(e *history.Entry) { e.Answer.Owner = history.DefaultAccount })),
 			"looked for alias/a in account 222222222222",
 		},
 		"another account's key in a list": {leak(func(s server, _ input) {
 			s.ok(east, "ListKeys", input{})
 			s.as(otherAccount).ok(east, "ListKeys", input{})
-		}), repeatAnswer, "ListKeys found it in account 222222222222"},
+		}), repeatResponse, "ListKeys found it in account 222222222222"},
 		"another Region's key": {leak(func(s server, in input) {
 			s.want(kmsapi.NotFoundException, west, "DescribeKey", in)
-		}), repeatAnswer, "found it in account 000000000000 in eu-west-1"},
+		}), repeatResponse, "found it in account 000000000000 in eu-west-1"},
 		"a key from before a reset": {leak(func(s server, in input) {
 			time.Sleep(time.Millisecond)
 			kmstest.OK(s.t, s.api().Reset(s.t.Context()))
 			time.Sleep(time.Millisecond)
 			s.want(kmsapi.NotFoundException, east, "DescribeKey", in)
-		}), repeatAnswer, "a reset deleted key"},
+		}), repeatResponse, "a reset deleted key"},
 		"a key that is chosen again after a reset": {leak(func(s server, in input) {
 			time.Sleep(time.Millisecond)
 			kmstest.OK(s.t, s.api().Reset(s.t.Context()))
@@ -429,13 +429,13 @@ func TestIsolation(t *testing.T) {
 			blob := input{"CiphertextBlob": s.encrypt("", in["KeyId"].(string))}
 			s.ok(east, "Decrypt", blob)
 			s.want(kmsapi.AccessDeniedException, west, "Decrypt", blob)
-		}), repeatAnswer, "Decrypt found it in account 000000000000 in eu-west-1"},
+		}), repeatResponse, "Decrypt found it in account 000000000000 in eu-west-1"},
 		"another encryption context": {leak(func(s server, in input) {
 			blob := s.encrypt("", in["KeyId"].(string))
 			s.ok(east, "Decrypt", input{"CiphertextBlob": blob})
 			other := input{"CiphertextBlob": blob, "EncryptionContext": input{"a": "b"}}
 			s.want(kmsapi.InvalidCiphertextException, east, "Decrypt", other)
-		}), repeatAnswer, "accepted a ciphertext with another encryption context"},
+		}), repeatResponse, "accepted a ciphertext with another encryption context"},
 		"another message": {func(s server) {
 			key, _ := s.create(input{"KeySpec": "HMAC_256", "KeyUsage": "GENERATE_VERIFY_MAC"})
 			in := input{"KeyId": key, "Message": "eA==", "MacAlgorithm": "HMAC_SHA_256"}
@@ -443,7 +443,7 @@ func TestIsolation(t *testing.T) {
 			s.ok(east, "VerifyMac", in)
 			in["Message"] = "eQ=="
 			s.want(kmsapi.KMSInvalidMacException, east, "VerifyMac", in)
-		}, repeatAnswer, "for another message"},
+		}, repeatResponse, "for another message"},
 		"an item on two pages": {leak(func(s server, _ input) {
 			s.create(input{})
 			s.ok(east, "ListKeys", input{"Marker": s.ok(east, "ListKeys", input{"Limit": 1})("NextMarker")})

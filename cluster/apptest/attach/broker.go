@@ -47,10 +47,10 @@ type Broker struct {
 	url     string
 	server  *http.Server
 
-	mu           sync.Mutex
-	outsiders    map[string][]string // the names of tests, by the step that would bring them in
-	unnamed      bool                // a server has reported its own start
-	wantedRegion string
+	mu               sync.Mutex
+	unattachedTests  map[string][]string // the names of tests, by the step that would bring them in
+	hasUnnamedServer bool
+	wantedRegion     string
 }
 
 // Listen starts a Broker on a free loopback port. The caller must call Close.
@@ -61,10 +61,10 @@ func Listen(offer Offer, regions RegionsFunc) (*Broker, error) {
 	}
 	path := "/" + rand.Text() // requests name files, so only the command may send them
 	b := &Broker{
-		offer:     offer,
-		regions:   regions,
-		url:       "http://" + listener.Addr().String() + path,
-		outsiders: map[string][]string{},
+		offer:           offer,
+		regions:         regions,
+		url:             "http://" + listener.Addr().String() + path,
+		unattachedTests: map[string][]string{},
 	}
 	mux := http.NewServeMux()
 	mux.HandleFunc("POST "+path, b.serve)
@@ -95,9 +95,9 @@ func (b *Broker) serve(w http.ResponseWriter, r *http.Request) {
 	switch {
 	case step == "":
 	case req.Test == "":
-		b.unnamed = true
-	case !slices.Contains(b.outsiders[step], req.Test):
-		b.outsiders[step] = append(b.outsiders[step], req.Test)
+		b.hasUnnamedServer = true
+	case !slices.Contains(b.unattachedTests[step], req.Test):
+		b.unattachedTests[step] = append(b.unattachedTests[step], req.Test)
 	}
 	if !req.Own && !b.seededFor(req) {
 		b.wantedRegion = cmp.Or(b.wantedRegion, firstRegion(req))
@@ -176,8 +176,8 @@ func (b *Broker) Problem() string {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	var sentences []string
-	for _, step := range slices.Sorted(maps.Keys(b.outsiders)) {
-		tests := b.outsiders[step]
+	for _, step := range slices.Sorted(maps.Keys(b.unattachedTests)) {
+		tests := b.unattachedTests[step]
 		names := strings.Join(tests[:min(len(tests), shownTests)], ", ")
 		if len(tests) > shownTests {
 			names += fmt.Sprintf(" and %d more", len(tests)-shownTests)
@@ -188,7 +188,7 @@ func (b *Broker) Problem() string {
 		}
 		sentences = append(sentences, subject+", and so met no fault; "+step)
 	}
-	if sentences == nil && b.unnamed { // otherwise, the libraries have started those servers
+	if sentences == nil && b.hasUnnamedServer { // otherwise, the libraries have started those servers
 		return "the command started a Meridian server of its own, which gets no faults; " +
 			"let its tests use MERIDIAN_ENDPOINT, or run the search without them"
 	}

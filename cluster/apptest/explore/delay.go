@@ -42,7 +42,7 @@ func (s *server) startLag(ctx context.Context, r *recording, call *Call) error {
 		defer s.mu.Unlock()
 		if r.slowdown.timer == timer { // otherwise the lag was extended or ended meanwhile
 			if err := s.endLag(ctx, r); err != nil {
-				r.obstacle = err
+				r.injectErr = err
 			}
 		}
 	})

@@ -77,15 +77,15 @@ func (o *Options) mustSurvive(f Fault) bool {
 // A search is the state of one call of Explore.
 type search struct {
 	*Options
-	report  *Report
-	want    *expectation
-	usual   time.Duration // of one execution without faults
-	timeout time.Duration // limit of one execution in a run with a fault
-	varies  bool          // the command's calls differ between runs without faults
-	loaded  bool          // the load has run before
-	listens bool          // the service is known to open a port
-	outages outageLog
-	broker  *attach.Broker // of the latest run
+	report        *Report
+	want          *expectation
+	usualDuration time.Duration // of one execution without faults
+	timeout       time.Duration // limit of one execution in a run with a fault
+	varies        bool          // the command's calls differ between runs without faults
+	loaded        bool          // the load has run before
+	listens       bool          // the service is known to open a port
+	outages       outageLog
+	broker        *attach.Broker // of the latest run
 }
 
 // Explore runs the search. If the command fails or makes no KMS call without faults, or if ctx is
@@ -163,9 +163,9 @@ func (s *search) recordBaseline(ctx context.Context) error {
 	s.varies = !sameRequests(runs[0].calls, runs[1].calls) // if so, a fault may need several tries to hit a call
 	s.outages = newOutageLog(runs[1].calls, runs[0].calls)
 	s.outages.stsCalls = slices.Concat(runs[0].stsCalls, runs[1].stsCalls)
-	s.usual = max(runningTime(runs[0].exit), runningTime(runs[1].exit))
-	withRetries := 3*s.usual + time.Minute  // a generous allowance for the retries that a fault causes
-	s.timeout = min(s.Timeout, withRetries) // s.Timeout is the user's limit
+	s.usualDuration = max(runningTime(runs[0].exit), runningTime(runs[1].exit))
+	withRetries := 3*s.usualDuration + time.Minute // a generous allowance for the retries that a fault causes
+	s.timeout = min(s.Timeout, withRetries)        // s.Timeout is the user's limit
 	return nil
 }
 
@@ -196,7 +196,7 @@ func (s *search) learnExpectation(ctx context.Context, t *trial, first state) er
 	existing := t.server.existingKeys()
 	s.want = newExpectation(t.state, first)
 	s.want.initial = existing.state
-	s.report.remarks = finalStateNotes(existing.keys, t.keys)
+	s.report.runNotes = finalStateNotes(existing.keys, t.keys)
 	if err := t.runAgain(ctx); err != nil || !t.rerun.OK() {
 		return err
 	}
@@ -359,7 +359,7 @@ func (s *search) tryFault(ctx context.Context, f Fault, maxTries int) (*observat
 			}
 			return t.inspect(ctx)
 		})
-		if err != nil || o.hits > 0 || o.ruledOut != "" || o.obstacle != nil {
+		if err != nil || o.hits > 0 || o.ruledOut != "" || o.injectErr != nil {
 			return o, err
 		}
 		s.varies = s.varies || !sameRequests(o.calls, s.report.Calls)

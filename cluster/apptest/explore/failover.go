@@ -36,10 +36,10 @@ func (r *Report) explainFailover(run *Run, o *observation) {
 	switch {
 	case !run.Verdict.isFinding():
 		if rejected.ID != "" {
-			r.remark(causeOfMistake(rejected), "The command did not fail, although:", rejected.Evidence)
+			r.addNote(causeOfMistake(rejected), "The command did not fail, although:", rejected.Evidence)
 		}
-		r.remarkWaits(run.Fault, o.calls)
-		r.remarkStall(stall{length: longestStall(o.calls), fault: run.Fault})
+		r.noteWaits(run.Fault, o.calls)
+		r.noteStall(stall{length: longestStall(o.calls), fault: run.Fault})
 	case errors.Is(o.stoppedBy, errWaited): // it lacks a timeout
 	case rejected.ID != "":
 		run.Mistake, run.rejection = rejected, call
@@ -53,14 +53,14 @@ func (r *Report) explainFailover(run *Run, o *observation) {
 	}
 }
 
-// remarkWaits adds a note on the operations that have waited for a silent Region, unless an earlier one has them.
-func (r *Report) remarkWaits(f Fault, calls []Call) {
+// noteWaits adds a note on the operations that have waited for a silent Region, unless an earlier one has them.
+func (r *Report) noteWaits(f Fault, calls []Call) {
 	unreported := filter(calls, func(c Call) bool {
 		same := func(other Call) bool { return other.Operation == c.Operation && other.Region == c.Region }
 		return c.held > 0 && !slices.ContainsFunc(r.waited, same)
 	})
 	r.waited = append(r.waited, unreported...)
-	r.remark(slowFailover, "With "+f.String()+":", waits(unreported)...)
+	r.addNote(slowFailover, "With "+f.String()+":", waits(unreported)...)
 }
 
 // A stall is a time without a success during an outage.
@@ -73,19 +73,19 @@ func (s stall) String() string {
 	return fmt.Sprintf("The longest time without a success was %.1f s, with %s.", s.length.Seconds(), s.fault)
 }
 
-// remarkStall keeps the longest stall of all runs as the last line of the first note on waiting. Every form of outage
+// noteStall keeps the longest stall of all runs as the last line of the first note on waiting. Every form of outage
 // counts, because a command may retry errors for longer than it waits for a silent Region.
-func (r *Report) remarkStall(latest stall) {
+func (r *Report) noteStall(latest stall) {
 	previousLine := r.longestStall.String()
 	if latest.length > r.longestStall.length {
 		r.longestStall = latest
 	}
 
-	i := slices.IndexFunc(r.remarks, func(n *Finding) bool { return n.Cause == slowFailover })
+	i := slices.IndexFunc(r.runNotes, func(n *Finding) bool { return n.Cause == slowFailover })
 	if i < 0 || r.longestStall.length == 0 {
 		return
 	}
-	note := r.remarks[i]
+	note := r.runNotes[i]
 	note.Details = slices.DeleteFunc(note.Details, func(line string) bool { return line == previousLine })
 	note.Details = append(note.Details, r.longestStall.String())
 }
@@ -116,12 +116,13 @@ func longestStall(calls []Call) (longest time.Duration) {
 	return longest
 }
 
-// remark adds a note, unless it has no details or repeats another.
-func (r *Report) remark(cause Cause, heading string, details ...string) {
-	repeats := slices.ContainsFunc(r.remarks, func(n *Finding) bool { return n.Cause == cause && n.heading == heading })
+// addNote adds a note, unless it has no details or repeats another.
+func (r *Report) addNote(cause Cause, heading string, details ...string) {
+	isSame := func(n *Finding) bool { return n.Cause == cause && n.heading == heading }
+	repeats := slices.ContainsFunc(r.runNotes, isSame)
 	if len(details) > 0 && !repeats {
 		note := &Finding{Verdict: Note, Cause: cause, Runs: []*Run{}, Details: details, heading: heading}
-		r.remarks = append(r.remarks, note)
+		r.runNotes = append(r.runNotes, note)
 	}
 }
 

@@ -96,8 +96,8 @@ func describeJUnit(t *testing.T, r *Report) string {
 func mixedReport() *Report {
 	r := &Report{
 		Problem: "the setup command exited with code 1", Output: "no table\n",
-		Calls:   []Call{{Operation: "CreateKey", Region: "r", Status: 200}, {Operation: "Sign", Region: "r", Status: 200}},
-		remarks: []*Finding{{Verdict: Note, Cause: unreplicatedAlias}},
+		Calls:    []Call{{Operation: "CreateKey", Region: "r", Status: 200}, {Operation: "Sign", Region: "r", Status: 200}},
+		runNotes: []*Finding{{Verdict: Note, Cause: unreplicatedAlias}},
 		Runs: []*Run{
 			runOf("lost-response:CreateKey", 0, Note),
 			runOf("lasting-error:CreateKey", 0, GaveUp),

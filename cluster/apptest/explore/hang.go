@@ -43,7 +43,7 @@ func (w *watchdog) hold(invocationID string) (abandon func()) {
 	}
 	call := w.calls[invocationID]
 	if call == nil || invocationID == "" {
-		call = &stopwatch{left: w.waitLimit, expire: func() { w.stop(errWaited) }}
+		call = &stopwatch{remaining: w.waitLimit, expire: func() { w.stop(errWaited) }}
 		w.calls[invocationID] = call
 	}
 	w.started = append(w.started, call)
@@ -90,8 +90,8 @@ func (w *watchdog) end() {
 // A stopwatch measures the time during which a silent Region holds at least one request. Unlike the
 // command's running time, this does not grow with the machine's load.
 type stopwatch struct {
-	left   time.Duration // until expire is called
-	expire func()
+	remaining time.Duration // until expire is called
+	expire    func()
 
 	held  map[*int]bool
 	since time.Time
@@ -103,7 +103,7 @@ func (w *stopwatch) start() (stop func()) {
 	if len(w.held) == 0 {
 		w.held = map[*int]bool{}
 		w.since = time.Now()
-		w.timer = time.AfterFunc(w.left, w.expire)
+		w.timer = time.AfterFunc(w.remaining, w.expire)
 	}
 	request := new(int)
 	w.held[request] = true
@@ -119,7 +119,7 @@ func (w *stopwatch) start() (stop func()) {
 func (w *stopwatch) stopAll() {
 	if len(w.held) > 0 {
 		w.timer.Stop()
-		w.left -= time.Since(w.since)
+		w.remaining -= time.Since(w.since)
 		clear(w.held)
 	}
 }

@@ -13,7 +13,7 @@ import (
 func TestStopwatchCountsOnlyWaiting(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var expired atomic.Bool
-		w := stopwatch{left: 15 * time.Second, expire: func() { expired.Store(true) }}
+		w := stopwatch{remaining: 15 * time.Second, expire: func() { expired.Store(true) }}
 		first, second := w.start(), w.start() // overlapping waits count once
 		time.Sleep(4 * time.Second)
 		first()

@@ -24,19 +24,19 @@ type lockstep struct {
 	timeout   time.Duration
 	transport http.RoundTripper
 
-	mu      sync.Mutex
-	changed wake.Signal
-	served  [2]int
-	free    bool // an instance has ended or a wait has timed out
+	mu       sync.Mutex
+	changed  wake.Signal
+	served   [2]int
+	released bool // an instance has ended or a wait has timed out
 }
 
-// awaitTurn blocks until instance i may send a request.
-func (l *lockstep) awaitTurn(ctx context.Context, i int) {
+// awaitOther blocks until instance i may send a request.
+func (l *lockstep) awaitOther(ctx context.Context, i int) {
 	timeout := time.After(l.timeout)
 	for {
 		changed := l.changed.Wait()
 		l.mu.Lock()
-		ready := l.free || l.served[1-i] >= l.served[i]+i
+		ready := l.released || l.served[1-i] >= l.served[i]+i
 		l.mu.Unlock()
 		if ready {
 			return
@@ -51,7 +51,7 @@ func (l *lockstep) awaitTurn(ctx context.Context, i int) {
 	}
 }
 
-func (l *lockstep) release() { l.update(func() { l.free = true }) }
+func (l *lockstep) release() { l.update(func() { l.released = true }) }
 
 func (l *lockstep) update(change func()) {
 	l.mu.Lock()
@@ -69,7 +69,7 @@ type instance struct {
 // RoundTrip implements [http.RoundTripper].
 func (t instance) RoundTrip(r *http.Request) (*http.Response, error) {
 	if strings.HasPrefix(r.Header.Get("X-Amz-Target"), "TrentService.") {
-		t.awaitTurn(r.Context(), t.index)
+		t.awaitOther(r.Context(), t.index)
 		defer t.update(func() { t.served[t.index]++ })
 	}
 	return t.transport.RoundTrip(r)

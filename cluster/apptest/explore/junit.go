@@ -29,7 +29,7 @@ func (r *Report) WriteJUnit(w io.Writer) error {
 		}
 		cases = append(cases, c)
 	}
-	for _, note := range r.remarks {
+	for _, note := range r.runNotes {
 		cases = append(cases, junit.Case{Class: "explore.note", Name: note.Title, Output: note.text()})
 	}
 	for _, c := range r.Survived {

@@ -37,11 +37,11 @@ func (s *server) movePrimaries(ctx context.Context, r *recording) error {
 			continue
 		}
 		from, to, ok := s.setup.existing.handoff(m.key())
-		if !ok || r.obstacle != nil || s.disturbed() {
+		if !ok || r.injectErr != nil || s.isReplicationImpaired() {
 			continue
 		}
 		in := &kmsapi.UpdatePrimaryRegionRequest{KeyId: &m.KeyID, PrimaryRegion: &to}
-		if err := s.operate(ctx, from, m.Shared.Account, "UpdatePrimaryRegion", in, nil); err != nil {
+		if err := s.sendAsRoot(ctx, from, m.Shared.Account, "UpdatePrimaryRegion", in, nil); err != nil {
 			return err
 		}
 		r.operator.promoted = append(r.operator.promoted, m.key())
@@ -77,7 +77,7 @@ func (s *server) replacement(ctx context.Context, r *recording, old ref) (string
 		primary = family[i]
 	}
 	var created kmsapi.CreateKeyResponse
-	err := s.operate(ctx, primary.Region, old.account, "CreateKey", &kmsapi.CreateKeyRequest{
+	err := s.sendAsRoot(ctx, primary.Region, old.account, "CreateKey", &kmsapi.CreateKeyRequest{
 		KeySpec:     new(kmsapi.KeySpec(primary.Shared.Spec)),
 		KeyUsage:    new(kmsapi.KeyUsageType(primary.Shared.Usage)),
 		MultiRegion: &primary.Shared.MultiRegion,
@@ -98,7 +98,7 @@ func (s *server) replacement(ctx context.Context, r *recording, old ref) (string
 			Description:   &m.Own.Description,
 			Tags:          m.Own.TagList,
 		}
-		if err := s.operate(ctx, primary.Region, old.account, "ReplicateKey", in, nil); err != nil {
+		if err := s.sendAsRoot(ctx, primary.Region, old.account, "ReplicateKey", in, nil); err != nil {
 			return "", err
 		}
 	}
@@ -114,7 +114,7 @@ func (s *server) replacement(ctx context.Context, r *recording, old ref) (string
 
 // moveAliases moves each existing alias just before the first matching call that uses it.
 func (s *server) moveAliases(ctx context.Context, r *recording, call *Call) error {
-	if !r.fault.matches(*call) || call.aliases == nil || r.obstacle != nil {
+	if !r.fault.matches(*call) || call.aliases == nil || r.injectErr != nil {
 		return nil
 	}
 	if r.operator.skipped < r.fault.Skip {
@@ -156,7 +156,7 @@ func (s *server) moveAlias(ctx context.Context, r *recording, alias ref) error {
 			}
 		}
 		in := &kmsapi.UpdateAliasRequest{AliasName: &alias.name, TargetKeyId: &id}
-		if err := s.operate(ctx, m.Region, alias.account, "UpdateAlias", in, nil); err != nil {
+		if err := s.sendAsRoot(ctx, m.Region, alias.account, "UpdateAlias", in, nil); err != nil {
 			return err
 		}
 	}
@@ -189,12 +189,12 @@ func (s *server) copyPermissions(ctx context.Context, family inventory, id strin
 			if in.Name != nil && *in.Name == "" { // as listed for a grant without a name
 				in.Name = nil
 			}
-			if err := s.operate(ctx, m.Region, m.Shared.Account, "CreateGrant", in, nil); err != nil {
+			if err := s.sendAsRoot(ctx, m.Region, m.Shared.Account, "CreateGrant", in, nil); err != nil {
 				return err
 			}
 		}
 		in := &kmsapi.PutKeyPolicyRequest{KeyId: &id, Policy: &m.Own.Policy, BypassPolicyLockoutSafetyCheck: new(true)}
-		if err := s.operate(ctx, m.Region, m.Shared.Account, "PutKeyPolicy", in, nil); err != nil {
+		if err := s.sendAsRoot(ctx, m.Region, m.Shared.Account, "PutKeyPolicy", in, nil); err != nil {
 			return err
 		}
 	}

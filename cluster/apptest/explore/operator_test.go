@@ -95,8 +95,8 @@ func TestReplicaThatTheCommandAddsDoesNotStopAnAliasMove(t *testing.T) {
 	f.send(east, "CreateAlias", addAlias)
 	r := f.start("alias-moved:DescribeKey")
 	f.send(east, "ReplicateKey", `{"KeyId": "`+globalKey+`", "ReplicaRegion": "`+west+`"}`)
-	if f.resolve(east, "alias/orders") == globalKey || r.obstacle != nil {
-		t.Errorf("the alias has not moved: %v", r.obstacle)
+	if f.resolve(east, "alias/orders") == globalKey || r.injectErr != nil {
+		t.Errorf("the alias has not moved: %v", r.injectErr)
 	}
 }
 
@@ -125,7 +125,7 @@ func TestPrimaryMovesOncePerExistingKey(t *testing.T) {
 	if state := f.send(east, "DescribeKey", `{"KeyId": "`+marked+`"}`).at("KeyMetadata.KeyState"); state != "Enabled" {
 		t.Errorf("the key is %s while the command has paused replication", state)
 	}
-	must(t, r.obstacle)
+	must(t, r.injectErr)
 }
 
 // The command must meet the moved primary, not a handoff whose progress depends on timing.
@@ -136,7 +136,7 @@ func TestPrimaryHasMovedBeforeTheCommandStarts(t *testing.T) {
 	for _, region := range []string{east, west} {
 		var out kmsapi.DescribeKeyResponse
 		in := &kmsapi.DescribeKeyRequest{KeyId: new(globalKey)}
-		must(t, f.operate(t.Context(), region, "000000000000", "DescribeKey", in, &out))
+		must(t, f.sendAsRoot(t.Context(), region, "000000000000", "DescribeKey", in, &out))
 		wantText(t, string(*out.KeyMetadata.KeyState), "Enabled")
 	}
 }
@@ -148,8 +148,8 @@ func TestKeyPolicyThatStopsTheOperatorIsAnObstacle(t *testing.T) {
 		f.putPolicy(globalKey, deny(action))
 		r := f.start(id)
 		f.resolve(east, "alias/orders")
-		if r.obstacle == nil || !strings.Contains(r.obstacle.Error(), "AccessDenied") || r.hits > 0 {
-			t.Errorf("%s: got %v after %d hits", id, r.obstacle, r.hits)
+		if r.injectErr == nil || !strings.Contains(r.injectErr.Error(), "AccessDenied") || r.hits > 0 {
+			t.Errorf("%s: got %v after %d hits", id, r.injectErr, r.hits)
 		}
 	}
 }

@@ -21,13 +21,13 @@ const (
 // A recording is what the server observed during one execution of the command, and the state of its
 // fault. The server's lock guards it.
 type recording struct {
-	fault    Fault  // the zero value in the baseline
-	baseline []Call // nil in the baseline
-	calls    []Call
-	stsCalls []stsCall // without repetitions
-	hits     int
-	ruledOut string // why the command's own precautions made the fault impossible; may be empty
-	obstacle error  // why the fault could not be injected; may be nil
+	fault     Fault  // the zero value in the baseline
+	baseline  []Call // nil in the baseline
+	calls     []Call
+	stsCalls  []stsCall // without repetitions
+	hits      int
+	ruledOut  string // why the command's own precautions made the fault impossible; may be empty
+	injectErr error  // why the fault could not be injected; may be nil
 
 	rules           rules.Set // holds the fault's rule, out of the command's reach
 	ruleID          string
@@ -38,11 +38,11 @@ type recording struct {
 	lag      time.Duration // age of the hidden change at the last stale response
 	seen     bool          // an earlier response had already reflected the hidden change
 
-	cut       bool // the replication of the fault's Region is paused
-	underLoad bool // the service has started, and its load is running
-	watchdog  watchdog
-	slowdown  slowdown
-	operator  operator
+	replicationPaused bool // of the fault's Region
+	underLoad         bool // the service has started, and its load is running
+	watchdog          watchdog
+	slowdown          slowdown
+	operator          operator
 }
 
 func newRecording(f Fault, baseline []Call) *recording {
@@ -61,14 +61,14 @@ func (s *server) startFault(ctx context.Context, r *recording) error {
 	switch r.fault.Kind {
 	case Outage:
 		if r.fault.Skip == 0 {
-			return s.cutReplication(ctx, r)
+			return s.pauseReplication(ctx, r)
 		}
 	case SilentRegion:
 		r.watchdog.start()
 	case AliasMoved:
-		r.obstacle = s.prepareReplacements(ctx, r)
+		r.injectErr = s.prepareReplacements(ctx, r)
 	case PrimaryMoved:
-		r.obstacle = s.movePrimaries(ctx, r)
+		r.injectErr = s.movePrimaries(ctx, r)
 	}
 	return nil
 }
@@ -77,7 +77,7 @@ func (s *server) startFault(ctx context.Context, r *recording) error {
 func (s *server) endFault(ctx context.Context, r *recording) error {
 	r.rules.Clear()
 	r.watchdog.end()
-	if r.cut {
+	if r.replicationPaused {
 		if err := s.cluster.PauseSync(ctx, r.fault.Region, false); err != nil {
 			return err
 		}
@@ -86,13 +86,13 @@ func (s *server) endFault(ctx context.Context, r *recording) error {
 	return s.endLag(ctx, r)
 }
 
-// cutReplication completes an outage that the command must survive: the command may depend on the
+// pauseReplication completes an outage that the command must survive: the command may depend on the
 // Region without calling it, as when it waits for a rotation.
-func (s *server) cutReplication(ctx context.Context, r *recording) error {
-	if r.cut || !s.options.mustSurvive(r.fault) {
+func (s *server) pauseReplication(ctx context.Context, r *recording) error {
+	if r.replicationPaused || !s.options.mustSurvive(r.fault) {
 		return nil
 	}
-	r.cut = true
+	r.replicationPaused = true
 	return s.cluster.PauseSync(ctx, r.fault.Region, true)
 }
 
@@ -107,9 +107,9 @@ func (s *server) serveRecorded(
 ) rules.Response {
 	call.underLoad = r.underLoad
 	call.arrived = time.Now()
-	s.survey(r, req, &call) // notes which faults later runs could inject at this call
+	s.notePossibleFaults(r, req, &call)
 	if err := s.inject(ctx, r, req, &call); err != nil {
-		r.obstacle = err // the run will report that its fault could not be injected
+		r.injectErr = err
 	}
 	return s.serveInjected(ctx, r, req, call, next)
 }
@@ -156,38 +156,38 @@ func (s *server) serveInjected(
 	save()
 	// The outage has begun. If the command must survive it, the Region's replication is paused as well.
 	if call.Faulted && r.fault.Kind == Outage {
-		if err := s.cutReplication(ctx, r); err != nil {
-			r.obstacle = err
+		if err := s.pauseReplication(ctx, r); err != nil {
+			r.injectErr = err
 		}
 	}
 	return resp
 }
 
-// survey notes in call, a KMS request of the user's command, which faults a later run could inject at it: a
-// stale response, a moved alias, a moved primary Region, or a delay of the request's effect (lag).
-func (s *server) survey(r *recording, req *rules.Request, call *Call) {
+// notePossibleFaults records in call, a KMS request of the user's command, which faults a later run could inject at it:
+// a stale response, a moved alias, a moved primary Region, or a delay of the request's effect (lag).
+func (s *server) notePossibleFaults(r *recording, req *rules.Request, call *Call) {
 	withoutFault := r.fault.Kind == ""
 	if withoutFault || r.fault.Kind == StaleRead { // no other run uses the possible stale responses
-		s.surveyStaleReads(r, req, call)
+		s.notePossibleStaleReads(r, req, call)
 	}
-	s.surveyOperatorChanges(r, req, call) // sets call.aliases and call.seesRole
+	s.notePossibleChanges(r, req, call) // sets call.aliases and call.seesRole
 	call.canLag = call.asynchronous()
 
 	// Lag, a moved primary and a moved alias need working replication, so they are ruled out while the command
 	// has disturbed the cluster with faults of its own. A disturbance by this run's Lag fault does not count.
 	needsReplication := call.canLag || call.seesRole || call.aliases != nil
 	lagFaultActive := r.slowdown.timer != nil
-	if needsReplication && !lagFaultActive && s.disturbed() {
+	if needsReplication && !lagFaultActive && s.isReplicationImpaired() {
 		call.canLag = false
 		call.seesRole = false
 		call.aliases = nil
 	}
 }
 
-// surveyOperatorChanges notes in call, a KMS request of the user's command, which changes to existing keys it
+// notePossibleChanges records in call, a KMS request of the user's command, which changes to existing keys it
 // could notice. call.aliases gets its aliases that an operator could point to another key. call.seesRole is
 // set if it depends on which Region has a key's primary, and an operator could promote a replica.
-func (s *server) surveyOperatorChanges(r *recording, req *rules.Request, call *Call) {
+func (s *server) notePossibleChanges(r *recording, req *rules.Request, call *Call) {
 	// An operator does not move an alias that the command manages itself.
 	if name := req.Fields.AliasName; name != nil && call.mutating() {
 		r.writtenAliases[ref{strings.Clone(req.Account), string(name)}] = true
@@ -207,9 +207,9 @@ func (s *server) surveyOperatorChanges(r *recording, req *rules.Request, call *C
 	}
 }
 
-// surveyStaleReads sets call.alternatives to the stale responses that the call could get. If the run's
+// notePossibleStaleReads sets call.alternatives to the stale responses that the call could get. If the run's
 // fault needs one that the command's own precautions exclude, it records that in r.ruledOut.
-func (s *server) surveyStaleReads(r *recording, req *rules.Request, call *Call) {
+func (s *server) notePossibleStaleReads(r *recording, req *rules.Request, call *Call) {
 	all, _ := req.Alternatives() // an invalid request has none
 	call.alternatives = s.setup.hideable(all, req.Account, req.Region)
 	prevented := r.fault.selects(all) >= 0 && r.fault.selects(call.alternatives) < 0

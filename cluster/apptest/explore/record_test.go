@@ -118,7 +118,7 @@ func TestLastingErrorHitsAllAttemptsOfOneCall(t *testing.T) {
 	wantText(t, fmt.Sprint(hitPattern(r), statuses), "xx.xx.[500 500 400 500 400 200]")
 }
 
-func TestOutageCutsReplicationOnlyIfItMustBeSurvived(t *testing.T) {
+func TestOutagePausesReplicationOnlyIfItMustBeSurvived(t *testing.T) {
 	t.Parallel()
 	for _, survive := range [][]string{nil, {west}} {
 		o := replicated(t)
@@ -126,7 +126,7 @@ func TestOutageCutsReplicationOnlyIfItMustBeSurvived(t *testing.T) {
 		f := newFixture(t, o)
 		f.start("outage:" + west + ",skip=1")
 		f.send(west, "GenerateRandom", oneByte)
-		if f.disturbed() {
+		if f.isReplicationImpaired() {
 			t.Error("replication stops before the outage")
 		}
 		for range maxSDKAttempts + 1 { // without an invocation ID, these are not the retries of one call
@@ -134,7 +134,7 @@ func TestOutageCutsReplicationOnlyIfItMustBeSurvived(t *testing.T) {
 				t.Errorf("got %v in the outage", r)
 			}
 		}
-		if cut := f.disturbed(); cut != (survive != nil) {
+		if cut := f.isReplicationImpaired(); cut != (survive != nil) {
 			t.Errorf("--survive-outage %v: replication is cut: %t", survive, cut)
 		}
 		f.send(east, "EnableKeyRotation", byID)
@@ -167,7 +167,7 @@ func TestLagDelaysTheFirstCallOfEachOperation(t *testing.T) {
 		t.Error("the replica has the change at once")
 	}
 	wantText(t, hitPattern(r), ".x.x.")
-	if rotations := factsOf(f.finish().state, "rotation"); strings.Count(rotations, "a rotation") != 2 || f.disturbed() {
+	if rotations := factsOf(f.finish().state, "rotation"); strings.Count(rotations, "a rotation") != 2 || f.isReplicationImpaired() {
 		t.Errorf("the lag has not ended in both Regions: %q", rotations)
 	}
 }
@@ -176,10 +176,10 @@ func TestLaterCallsKeepAnObstacle(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t, replicated(t))
 	r := f.start("outage:us-east-1")
-	r.obstacle = context.DeadlineExceeded // as if pausing replication had timed out
+	r.injectErr = context.DeadlineExceeded // as if pausing replication had timed out
 	f.try(east, "DescribeKey", byID)
-	if r.hits != 1 || r.obstacle == nil {
-		t.Errorf("after %d hits, the obstacle is %v", r.hits, r.obstacle)
+	if r.hits != 1 || r.injectErr == nil {
+		t.Errorf("after %d hits, the obstacle is %v", r.hits, r.injectErr)
 	}
 }
 

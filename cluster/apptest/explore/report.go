@@ -39,11 +39,11 @@ type Report struct {
 	PossibleFaults int    `json:"possibleFaults"`
 	Runs           []*Run `json:"runs"`
 
-	remarks      []*Finding // the notes on the baseline and on runs that have passed
-	waited       []Call     // the calls whose waits the remarks describe
-	longestStall stall      // of the runs that have passed
-	unreached    bool       // Problem is only that some runs were inconclusive
-	untested     string     // why no outage that must be survived was tested, if so
+	runNotes         []*Finding // the notes on the baseline and on runs that have passed
+	waited           []Call     // the calls whose waits runNotes describe
+	longestStall     stall      // of the runs that have passed
+	onlyInconclusive bool       // Problem is only that some runs were inconclusive
+	untested         string     // why no outage that must be survived was tested, if so
 }
 
 // A Run is the outcome of one fault.
@@ -100,14 +100,14 @@ type Finding struct {
 }
 
 // Finished reports whether the search tried all of its faults, even if some were not reached.
-func (r *Report) Finished() bool { return r.Problem == "" || r.unreached }
+func (r *Report) Finished() bool { return r.Problem == "" || r.onlyInconclusive }
 
 // Accept applies the --known file, in which each line names a fault whose bad result the user accepts. It
 // marks the runs that the file covers, and rebuilds the findings and notes from the other runs, worst
 // first. It also lists the file's lines that are no longer needed, and updates Problem and the summary.
 func (r *Report) Accept(known Known) {
 	r.Findings, r.Obsolete = []*Finding{}, nil
-	r.Notes = append([]*Finding{}, r.remarks...)
+	r.Notes = append([]*Finding{}, r.runNotes...)
 	runs := slices.Clone(r.Runs)
 	slices.SortStableFunc(runs, func(a, b *Run) int { return cmp.Compare(a.Verdict.rank(), b.Verdict.rank()) })
 	accepted := 0
@@ -142,7 +142,7 @@ func (r *Report) Accept(known Known) {
 			problems = append(problems, r.untested)
 		}
 		r.Problem = strings.Join(problems, ", and ")
-		r.unreached = problems != nil // tells Finished that this is not an early end
+		r.onlyInconclusive = problems != nil // tells Finished that this is not an early end
 	}
 	r.Summary = r.summary(accepted)
 }
@@ -162,7 +162,7 @@ func (r *Report) summary(accepted int) string {
 	switch {
 	case r.Problem != "" && len(r.Runs) == 0, r.untested != "" && len(r.Findings) == 0:
 		return "Inconclusive: " + r.Problem
-	case r.unreached && len(r.Findings) == 0:
+	case r.onlyInconclusive && len(r.Findings) == 0:
 		return fmt.Sprintf("Inconclusive: %s, out of %d", r.Problem, len(r.Runs))
 	}
 	text := "No findings"

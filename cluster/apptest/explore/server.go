@@ -191,8 +191,8 @@ func (s *server) unlockWhileWaiting() (resume func()) {
 	return s.mu.Lock
 }
 
-// disturbed reports whether the command or the fault has slowed or cut replication.
-func (s *server) disturbed() bool {
+// isReplicationImpaired reports whether the command or the fault has slowed or cut replication.
+func (s *server) isReplicationImpaired() bool {
 	faults, _ := s.cluster.Client().Faults() // if the files are unreadable, a wait is bounded anyway
 	settings, _ := s.cluster.Client().ReplicationSettings()
 	lagging := !reflect.DeepEqual(settings.Lag, s.settings.Lag)
@@ -202,7 +202,7 @@ func (s *server) disturbed() bool {
 // awaitReplication waits until all Regions have a change, so that only the injected fault can make
 // a response stale. It does not wait if replication is disturbed.
 func (s *server) awaitReplication(ctx context.Context) {
-	if s.disturbed() {
+	if s.isReplicationImpaired() {
 		return
 	}
 	if err := s.api.WaitConverged(ctx, convergeTimeout); err != nil {
@@ -210,8 +210,8 @@ func (s *server) awaitReplication(ctx context.Context) {
 	}
 }
 
-// operate sends a request as the root user of account. It bypasses the gateway, so it gets no fault
+// sendAsRoot sends a request as the root user of account. It bypasses the gateway, so it gets no fault
 // and is not recorded.
-func (s *server) operate(ctx context.Context, region, account, operation string, in kmsapi.Input, out any) error {
+func (s *server) sendAsRoot(ctx context.Context, region, account, operation string, in kmsapi.Input, out any) error {
 	return s.cluster.Client().Call(ctx, region, account, operation, in, out)
 }

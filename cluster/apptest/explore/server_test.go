@@ -202,7 +202,7 @@ func TestExistingKeysAreThoseOfSetupCode(t *testing.T) {
 	f := newFixture(t, replicated(t))
 	f.createKey(`{"Description": "twin"}`)
 	f.createKey(`{"Description": "twin"}`)
-	must(t, f.operate(t.Context(), west, defaultAccount, "CreateKey", new(kmsapi.CreateKeyRequest), nil)) // not through the gateway
+	must(t, f.sendAsRoot(t.Context(), west, defaultAccount, "CreateKey", new(kmsapi.CreateKeyRequest), nil)) // not through the gateway
 	f.start("")
 	f.send(east, "DescribeKey", `{"KeyId": "alias/aws/s3"}`) // creates an AWS managed key
 	f.createKey(`{"Description": "command"}`)
@@ -269,7 +269,7 @@ func TestCommandsOwnFaultsAreLeftAlone(t *testing.T) {
 		{"POST /nodes/stop", `{"nodes": ["eu-west-1"]}`},
 	} {
 		f.control("POST /heal", `{"all": true}`)
-		if f.disturbed() {
+		if f.isReplicationImpaired() {
 			t.Fatalf("replication is disturbed before %s", c.route)
 		}
 		f.control(c.route, c.body)

@@ -28,22 +28,22 @@ const anyAccount = ""
 // requests get no faults, its changes are never hidden, and the keys that it creates are the
 // existing keys, which stand for those that a production account already has.
 type setup struct {
-	begun    bool                // the command has started
-	open     map[string]int      // depth of the marked blocks, by account
-	visible  map[position]uint64 // the last log record that a stale read must reflect
-	existing inventory           // the existing keys, as set-up code has left them
-	labels   map[ref]string      // names of the existing keys that are the same in each run
-	alike    map[string]int      // number of labeled keys, by all that they have in common
+	begun       bool                // the command has started
+	open        map[string]int      // depth of the marked blocks, by account
+	visible     map[position]uint64 // the last log record that a stale read must reflect
+	existing    inventory           // the existing keys, as set-up code has left them
+	labels      map[ref]string      // names of the existing keys that are the same in each run
+	labelCounts map[string]int      // number of labeled keys, by all that they have in common
 }
 
 type position struct{ account, region string }
 
 func newSetup() setup {
 	return setup{
-		open:    map[string]int{},
-		visible: map[position]uint64{},
-		labels:  map[ref]string{},
-		alike:   map[string]int{},
+		open:        map[string]int{},
+		visible:     map[position]uint64{},
+		labels:      map[ref]string{},
+		labelCounts: map[string]int{},
 	}
 }
 
@@ -67,9 +67,9 @@ func (p *setup) labelCreatedKey(region string, response []byte) {
 	_ = json.Unmarshal(response, &out) // the server's own response
 	m := out.KeyMetadata
 	class := fmt.Sprintf("%s %s %s %s", m.AWSAccountID, region, m.KeySpec, scrub(m.Description))
-	p.alike[class]++
+	p.labelCounts[class]++
 	label := "existing key"
-	if n := p.alike[class]; n > 1 {
+	if n := p.labelCounts[class]; n > 1 {
 		label = fmt.Sprintf("existing key %d", n)
 	}
 	p.labels[ref{m.AWSAccountID, m.KeyID}] = label
@@ -91,7 +91,7 @@ func (s *server) endInitialSetup(ctx context.Context) (err error) {
 	for _, region := range s.runningRegions() {
 		// An operator's DescribeKey clears the undo log for stale reads, as it does after seeding.
 		in := &kmsapi.DescribeKeyRequest{KeyId: new("alias/meridian-explore")}
-		err := s.operate(ctx, region, "000000000000", "DescribeKey", in, nil)
+		err := s.sendAsRoot(ctx, region, "000000000000", "DescribeKey", in, nil)
 		if _, rejected := errors.AsType[*adminapi.Fault](err); err != nil && !rejected {
 			return err
 		}

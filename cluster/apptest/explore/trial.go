@@ -14,8 +14,8 @@ import (
 	"github.com/meridian-kms/meridian/cluster/internal/tfguard"
 )
 
-// minTurnTimeout is the least time for which one of two instances waits for the other's request.
-const minTurnTimeout = 20 * time.Second
+// minLockstepTimeout is the least time for which one of two instances waits for the other's request.
+const minLockstepTimeout = 20 * time.Second
 
 // longLoad is the running time of the first load after which the user gets a hint.
 const longLoad = 15 * time.Second
@@ -112,8 +112,8 @@ func (t *trial) record(ctx context.Context, f Fault) error {
 	var raced bool // both instances called KMS
 	var runErr error
 	if f.Kind == TwoInstances { // two copies of the command take turns to send requests
-		turnTimeout := max(minTurnTimeout, 2*s.usual) // s.usual is the running time without faults
-		t.exit, raced, runErr = executeTwice(t.server.url(), turnTimeout, run)
+		lockstepTimeout := max(minLockstepTimeout, 2*s.usualDuration)
+		t.exit, raced, runErr = executeTwice(t.server.url(), lockstepTimeout, run)
 	} else {
 		t.exit, runErr = run(t.server.url())
 	}
@@ -123,7 +123,7 @@ func (t *trial) record(ctx context.Context, f Fault) error {
 	// An outage can also pause the Region's replication (t.cut). For a Region that the command never calls,
 	// that is the only way in which the outage can affect it, so it counts as a hit.
 	calledRegion := slices.ContainsFunc(baseline, func(c Call) bool { return c.Region == f.Region })
-	cutOffUncalledRegion := t.cut && !calledRegion
+	cutOffUncalledRegion := t.replicationPaused && !calledRegion
 	switch {
 	case ctx.Err() != nil:
 		return ctx.Err()

@@ -100,11 +100,11 @@ func TestBaselineOfACommandThatKeepsFiles(t *testing.T) {
 	if !s.varies {
 		t.Error("the search did not notice that the baseline varies")
 	}
-	if s.usual == 0 {
+	if s.usualDuration == 0 {
 		t.Error("the search did not measure the command's usual duration")
 	}
-	if s.timeout != 3*s.usual+time.Minute {
-		t.Errorf("timeout = %v, want %v", s.timeout, 3*s.usual+time.Minute)
+	if s.timeout != 3*s.usualDuration+time.Minute {
+		t.Errorf("timeout = %v, want %v", s.timeout, 3*s.usualDuration+time.Minute)
 	}
 
 	o.Command = once(shellquote.Script(t.TempDir()))

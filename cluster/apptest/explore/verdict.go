@@ -58,8 +58,8 @@ func (o *observation) leftKeyBehind() bool {
 func classify(o *observation, want *expectation, mustSurvive bool) (Verdict, string) {
 	ended := fmt.Sprintf("The %s %s", o.exit.Subject(), o.exit)
 	switch {
-	case o.obstacle != nil:
-		return NotReached, fmt.Sprintf("The fault could not be injected: %v", o.obstacle)
+	case o.injectErr != nil:
+		return NotReached, fmt.Sprintf("The fault could not be injected: %v", o.injectErr)
 	case o.hits == 0 && !o.exit.OK():
 		return NotReached, ended + " before any request matched the fault."
 	case o.hits == 0 && o.ruledOut != "": // the command's own precautions made the fault impossible

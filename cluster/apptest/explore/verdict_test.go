@@ -185,7 +185,7 @@ func TestVerdictsAreExplained(t *testing.T) {
 	}{
 		{
 			"lag",
-			observation{recording: &recording{hits: 1, obstacle: errors.New("no quota")}},
+			observation{recording: &recording{hits: 1, injectErr: errors.New("no quota")}},
 			"not-reached: The fault could not be injected: no quota",
 		},
 		{"lag", observation{recording: &recording{}}, "not-reached: No request matched the fault."},

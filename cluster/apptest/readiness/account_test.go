@@ -41,14 +41,14 @@ func TestAccountGivesTheClustersReport(t *testing.T) {
 		f := &fixture{Cluster: bubbletest.New(t, bubbletest.Options{Options: o}), t: t}
 		open, closed := []object{describe, direct[0]}, []object{describe}
 		onlyPrimary := []object{describe, allow(appRole, when("StringEquals", "kms:MultiRegionKeyType", "PRIMARY"))}
-		works, granted, doomed, retired := f.keyWith(open, open), f.keyWith(closed, closed), f.keyWith(open, open), f.createKey(object{}, "")
+		works, granted, deleted, retired := f.keyWith(open, open), f.keyWith(closed, closed), f.keyWith(open, open), f.createKey(object{}, "")
 		f.admin(east, "CreateAlias", object{"AliasName": "alias/a", "TargetKeyId": works})
 		f.admin(west, "TagResource", object{"KeyId": f.keyWith(open, open), "Tags": []object{{"TagKey": "k", "TagValue": "v"}}})
 		f.admin(east, "CreateGrant", object{
 			"KeyId": granted, "GranteePrincipal": appRole, "Operations": []string{"Decrypt"},
 			"Constraints": object{"EncryptionContextSubset": object{"app": "shop"}},
 		})
-		f.admin(west, "ScheduleKeyDeletion", object{"KeyId": doomed})
+		f.admin(west, "ScheduleKeyDeletion", object{"KeyId": deleted})
 		f.admin(east, "ScheduleKeyDeletion", object{"KeyId": retired})
 		managed := endpoint.Text(f.admin(east, "DescribeKey", object{"KeyId": "alias/aws/s3"}), "KeyMetadata.KeyId")
 		replicaOnly := endpoint.Text(f.admin(third, "CreateKey", object{"MultiRegion": true}), "KeyMetadata.KeyId")
@@ -60,7 +60,7 @@ func TestAccountGivesTheClustersReport(t *testing.T) {
 			trailRecord("Decrypt", f.keyWith(onlyPrimary, onlyPrimary)),
 			trailRecord("Decrypt", f.createKey(object{"MultiRegion": false}, "")),
 			trailRecord("Sign", f.createKey(object{"KeySpec": "ECC_NIST_P256", "KeyUsage": "SIGN_VERIFY"}, keyPolicy(delegate...))),
-			trailRecord("Decrypt", doomed), trailRecord("Decrypt", retired), trailRecord("Decrypt", managed),
+			trailRecord("Decrypt", deleted), trailRecord("Decrypt", retired), trailRecord("Decrypt", managed),
 			trailRecord("Decrypt", replicaOnly),
 		}
 		got, want := f.checkAccount(records...), f.check(records...)

@@ -53,7 +53,7 @@ func (d *diagnosis) assume(name, format string, args ...any) {
 func (d *diagnosis) noteAssumptions() {
 	isSession := strings.Contains(d.request.Principal, ":sts::")
 	switch {
-	case d.after.AssumedIAM: // even if the key policy suffices, because they can deny
+	case d.inTarget.AssumedIAM: // even if the key policy suffices, because they can deny
 		d.assume(unknownIAM, "IAM and service control policies that were not given treat both Regions alike")
 	case d.External && isSession:
 		d.assume("session-policy", "session policies, which the records lack, treat both Regions alike")
@@ -66,7 +66,7 @@ func (d *diagnosis) noteAssumptions() {
 	}
 	for name, value := range d.Context {
 		moved := d.forService && moveARN(value, d.Region, d.ReadyIn) != value
-		if moved && (d.after.Grant != "" || len(d.testsInTarget(d.Use, contextKey+name)) > 0) {
+		if moved && (d.inTarget.Grant != "" || len(d.testsInTarget(d.Use, contextKey+name)) > 0) {
 			d.assume("resource-name", "a service's resource has the same name in %s", d.ReadyIn)
 		}
 	}
@@ -78,7 +78,7 @@ func (c *check) countTotals() {
 		Proved:       c.Requests[Works],
 		Fails:        c.Requests[Fails],
 		Unknown:      c.Requests[unknown],
-		NotEvaluated: c.Requests[apart] + c.Requests[leftOut],
+		NotEvaluated: c.Requests[notCounted] + c.Requests[keyRetired],
 	}
 	for _, n := range c.OtherOperations {
 		c.Totals.NotEvaluated += n

@@ -64,7 +64,7 @@ func newCheck(explain explainer, o Options) *check {
 		events: map[uint64]bool{}, seed: maphash.MakeSeed(),
 		Report: Report{
 			Options: o, Result: unknown, Findings: []*Finding{}, Groups: []*Group{}, Notes: []string{},
-			Requests: map[string]int{Works: 0, Fails: 0, unknown: 0, apart: 0, leftOut: 0},
+			Requests: map[string]int{Works: 0, Fails: 0, unknown: 0, notCounted: 0, keyRetired: 0},
 			ARNs:     map[string][]string{}, IAM: map[string][]string{}, Warnings: map[string][]string{},
 			Assumptions: []*Assumption{}, OtherOperations: map[string]int{},
 		},
@@ -156,7 +156,7 @@ func (c *check) usesToEvaluate() (uses []*Use) {
 	}
 	for _, g := range c.Groups {
 		if g.Result == "" && g.Operation == "DescribeKey" && !used[g.Keys[0].key] {
-			g.Result, g.Reason = apart, "no client uses the key"
+			g.Result, g.Reason = notCounted, "no client uses the key"
 		}
 		if g.Result == "" {
 			uses = append(uses, g.Keys...)
@@ -226,8 +226,8 @@ type regionalKey struct {
 	tags    map[string]string
 
 	// These cache the risks of changing the target Region's replica.
-	openingRisk   *string
-	allowingRisks map[string]string // by audience
+	enablingRisk  *string
+	allowingRisks map[string]string // by principalSet
 }
 
 func (in inventory) find(key arn.Key) *regionalKey { return in[key.Account+"/"+key.ID] }

@@ -18,15 +18,15 @@ import (
 type diagnosis struct {
 	*check
 	*Use
-	group         *Group
-	before, after region.Prediction // in the source and the target Region
-	own, replica  *regionalKey      // likewise; nil if the Region lacks the key
+	group              *Group
+	inSource, inTarget region.Prediction
+	sourceKey, replica *regionalKey // nil if the Region lacks the key
 }
 
 // found records an obstacle. fix is an AWS CLI command or an instruction. Groups share equal findings.
 func (d *diagnosis) found(result, cause, fix, format string, args ...any) {
 	f, g := &Finding{Result: result, Cause: cause, Key: d.ARN, Message: fmt.Sprintf(format, args...), Fix: fix}, d.group
-	failsOnlyInTarget := result == Fails && cause != "fails-in-both" && d.before.Allowed
+	failsOnlyInTarget := result == Fails && cause != "fails-in-both" && d.inSource.Allowed
 	if g.auxiliary() && !failsOnlyInTarget {
 		if result == Fails && d.lackingFacts() == "" {
 			d.assume(undecided, "these are no longer needed, because %s now rejects them: %s", d.Region, f.Message)
@@ -34,7 +34,7 @@ func (d *diagnosis) found(result, cause, fix, format string, args ...any) {
 			d.assume(undecided, "these work, although %s", f.Message)
 		}
 		if g.Result != Fails {
-			g.Result = apart
+			g.Result = notCounted
 		}
 		return
 	}
@@ -51,15 +51,15 @@ func (d *diagnosis) found(result, cause, fix, format string, args ...any) {
 }
 
 func (d *diagnosis) run() {
-	d.before, d.after = d.predictions[0], d.predictions[1]
-	d.own, d.replica = d.source.find(d.key), d.target.find(d.key)
+	d.inSource, d.inTarget = d.predictions[0], d.predictions[1]
+	d.sourceKey, d.replica = d.source.find(d.key), d.target.find(d.key)
 	switch id, readErr := d.key.ID, d.readError(d.key); {
 	case d.group.Operation == "GenerateRandom": // has no key
 		d.checkAccess()
 	case readErr != nil:
 		d.found(unknown, "missing-key", "use credentials that may read the key in both Regions", "%v", readErr)
 		return
-	case d.own == nil:
+	case d.sourceKey == nil:
 		d.foundNoKey()
 		return
 	case !arn.IsMultiRegion(id):
@@ -76,10 +76,10 @@ func (d *diagnosis) run() {
 	}
 	d.noteAssumptions()
 	there := d.requestIn(d.ReadyIn, d.Use)
-	allowedByKey := d.after.Allowed && !d.after.NeedsIAM
-	needsIAM := d.before.NeedsIAM && !allowedByKey
-	mayNeedIAM := d.implied() && gap(d.before.CasesWithIAM, d.after.Cases)
-	if d.before.AssumedIAM && (needsIAM || mayNeedIAM) && !d.group.byService {
+	allowedByKey := d.inTarget.Allowed && !d.inTarget.NeedsIAM
+	needsIAM := d.inSource.NeedsIAM && !allowedByKey
+	mayNeedIAM := d.implied() && mayLoseAccess(d.inSource.CasesWithIAM, d.inTarget.Cases)
+	if d.inSource.AssumedIAM && (needsIAM || mayNeedIAM) && !d.group.byService {
 		addToSet(d.IAM, d.group.Caller, "kms:"+there.Permission+" on "+cmp.Or(there.Key, "*"))
 	}
 	if name, _ := arn.Parse(d.Name); name.Form.IsARN() && !d.group.byService {
@@ -106,58 +106,58 @@ func (d *diagnosis) foundNoKey() {
 }
 
 func (d *diagnosis) checkAlias() {
-	was, _ := arn.ParseKey(d.before.AliasTarget)
-	is, _ := arn.ParseKey(d.after.AliasTarget)
+	was, _ := arn.ParseKey(d.inSource.AliasTarget)
+	is, _ := arn.ParseKey(d.inTarget.AliasTarget)
 	switch args := []string{"--alias-name", d.alias, "--target-key-id", d.key.ID}; {
 	case d.alias == "" || is.ID == d.key.ID:
 	case was.ID != d.key.ID:
 		d.found(Fails, "fails-in-both", "name the old key by its ARN to decrypt or verify old data",
 			"%s no longer names %s, in %s either", d.alias, d.key.ID, d.Region)
 	case is.ID == "":
-		fix := d.command(d.riskOfOpening(), call("create-alias", d.ReadyIn, args...))
+		fix := d.command(d.riskOfEnabling(), cliCommand("create-alias", d.ReadyIn, args...))
 		d.found(Fails, "alias", fix, "%s does not exist in %s", d.alias, d.ReadyIn)
 	default:
 		risk := "the alias's users in " + d.ReadyIn + " could no longer decrypt or verify their data with it"
-		fix := d.command(risk, call("update-alias", d.ReadyIn, args...))
+		fix := d.command(risk, cliCommand("update-alias", d.ReadyIn, args...))
 		d.found(Fails, "alias", fix, "%s names the unrelated key %s", d.alias, is)
 	}
 }
 
 func (d *diagnosis) checkState() {
-	unusable := d.after.Unusable
+	unusable := d.inTarget.Unusable
 	if d.request.NewGrant != nil {
 		unusable = d.replica.State != "Enabled" && d.replica.State != "Updating"
 	}
 	if !unusable && !d.lacksMaterial {
 		return
 	}
-	state, risk := "is "+d.replica.State, d.riskOfOpening()
-	enable := call("enable-key", d.ReadyIn, "--key-id", d.key.ID)
+	state, risk := "is "+d.replica.State, d.riskOfEnabling()
+	enable := cliCommand("enable-key", d.ReadyIn, "--key-id", d.key.ID)
 	var fix string
 	switch {
 	case d.replica.State == "Creating":
 		fix = "wait until the replica is Enabled"
 	case strings.HasSuffix(d.replica.State, "Deletion"):
 		state = "is pending deletion"
-		fix = d.command(risk, call("cancel-key-deletion", d.ReadyIn, "--key-id", d.key.ID), enable)
+		fix = d.command(risk, cliCommand("cancel-key-deletion", d.ReadyIn, "--key-id", d.key.ID), enable)
 	case strings.HasSuffix(d.replica.State, "Disabled"):
 		fix = d.command(risk, enable)
 	default:
 		state = "lacks key material"
-		fix = caution(risk, "import the same material into the replica, or if KMS generated it, wait for replication")
+		fix = withRisk(risk, "import the same material into the replica, or if KMS generated it, wait for replication")
 	}
 	d.found(Fails, "replica-state", fix, "%s %s in %s", d.key.ID, state, d.ReadyIn)
 }
 
 // checkAccess compares the authorization decisions of the two Regions.
 func (d *diagnosis) checkAccess() {
-	b, a, lacking := d.before, d.after, d.lackingFacts()
+	b, a, lacking := d.inSource, d.inTarget, d.lackingFacts()
 	deniedByKey := a.Reason == "no-key-policy" || (a.Reason == "explicit-deny" && a.Statement > 0)
 	switch {
 	case lacking != "":
 		d.found(unknown, "missing-fact", "send such a request to "+d.ReadyIn+" to find out",
 			"the answer depends on %s, which the records lack", lacking)
-	case a.Allowed && a.AssumedIAM && a.NeedsIAM && !b.NeedsIAM && d.own != nil:
+	case a.Allowed && a.AssumedIAM && a.NeedsIAM && !b.NeedsIAM && d.sourceKey != nil:
 		// The logged success did not depend on IAM, so it does not show what the caller's policies allow.
 		d.foundKeySide(unknown, "; "+d.ReadyIn+" leaves it to IAM policies, which the records do not show")
 	case a.Allowed:
@@ -186,16 +186,16 @@ func (d *diagnosis) lackingFacts() string {
 	}
 	_, isService := serviceName(d.request.Principal)
 	switch {
-	case err != nil && !isService, d.group.ownersCopy && (!d.before.Allowed || mayBeNamed()):
+	case err != nil && !isService, d.group.ownersCopy && (!d.inSource.Allowed || mayBeNamed()):
 		return "the caller's ARN"
 	case d.incomplete:
 		return "the request's parameters"
-	case d.group.sessionPolicy && d.after.Allowed:
+	case d.group.sessionPolicy && d.inTarget.Allowed:
 		return "the caller's session policy"
 	case d.implied():
 		return ""
 	}
-	missing := slices.Clone(d.after.Missing)
+	missing := slices.Clone(d.inTarget.Missing)
 	for i, key := range missing {
 		if strings.HasPrefix(strings.ToLower(key), contextKey) {
 			missing[i] = fmt.Sprintf("the name of the service's resource in %s (%s)", d.ReadyIn, key)
@@ -207,13 +207,14 @@ func (d *diagnosis) lackingFacts() string {
 // implied reports whether the target allows the request for all unknown facts about the caller with which the source
 // does. Whether the caller's IAM policies allow it can be one of them.
 func (d *diagnosis) implied() bool {
-	b, a := &d.before, &d.after
+	b, a := &d.inSource, &d.inTarget
 	canCompare := b.Allowed && b.Cases != nil && a.Cases != nil
-	return canCompare && !gap(b.Cases, a.Cases) && !gap(b.CasesWithIAM, a.CasesWithIAM)
+	return canCompare && !mayLoseAccess(b.Cases, a.Cases) && !mayLoseAccess(b.CasesWithIAM, a.CasesWithIAM)
 }
 
-// gap reports whether the same facts can lead to a case in which the source allows and one in which the target denies.
-func gap(source, target []policy.Case) bool {
+// mayLoseAccess reports whether the same facts can lead to a case in which the source allows and one in which the
+// target denies.
+func mayLoseAccess(source, target []policy.Case) bool {
 	for _, s := range source {
 		for _, t := range target {
 			possible := s.MayAllow && t.MayDeny
@@ -232,12 +233,12 @@ func gap(source, target []policy.Case) bool {
 // foundKeySide reports the grant or key policy that allows the caller only in the source Region.
 func (d *diagnosis) foundKeySide(result, suffix string) {
 	fix := "allow the caller in the replica's policy, or share the replica with it through AWS RAM"
-	grants := d.own.GrantList
-	grant := slices.IndexFunc(grants, func(g kmsapi.GrantListEntry) bool { return *g.GrantId == d.before.Grant })
+	grants := d.sourceKey.GrantList
+	grant := slices.IndexFunc(grants, func(g kmsapi.GrantListEntry) bool { return *g.GrantId == d.inSource.Grant })
 	switch {
-	case d.after.Reason == "explicit-deny":
-		fix = caution("a narrower Deny can also admit callers that "+d.Region+" denies",
-			"change this statement of the replica's policy: "+statement(d.replica.Policy, d.after.Statement))
+	case d.inTarget.Reason == "explicit-deny":
+		fix = withRisk("a narrower Deny can also admit callers that "+d.Region+" denies",
+			"change this statement of the replica's policy: "+statement(d.replica.Policy, d.inTarget.Statement))
 	case grant >= 0:
 		g := grants[grant]
 		if d.group.auxiliary() && d.forService && g.Constraints != nil {
@@ -245,17 +246,17 @@ func (d *diagnosis) foundKeySide(result, suffix string) {
 		}
 		d.found(result, "grant", d.grantFix(g), "a grant allows %s only in %s%s", grantee(g), d.Region, suffix)
 		return
-	case d.before.Statement > 0:
-		text := statement(d.replicaPolicy(), d.before.Statement)
+	case d.inSource.Statement > 0:
+		text := statement(d.replicaPolicy(), d.inSource.Statement)
 		if d.movesContext {
 			text = strings.ReplaceAll(text, ":"+d.Region+":", ":"+d.ReadyIn+":")
 		}
 		text = strings.ReplaceAll(text, `"PRIMARY"`, `"REPLICA"`)
 		callers := everyone
-		if all := d.own.statementsFor(everyone); d.before.Statement <= len(all) { // the policy may just have changed
-			callers = audienceOf(all[d.before.Statement-1])
+		if all := d.sourceKey.statementsFor(everyone); d.inSource.Statement <= len(all) { // the policy may have changed
+			callers = principalSetOf(all[d.inSource.Statement-1])
 		}
-		fix = caution(d.riskOfAllowing(callers), "add to the replica's policy: "+text)
+		fix = withRisk(d.riskOfAllowing(callers), "add to the replica's policy: "+text)
 	}
 	d.found(result, "key-policy", fix, "the policy of %s allows this only in %s%s", d.key.ID, d.Region, suffix)
 }
@@ -264,18 +265,18 @@ func (d *diagnosis) foundKeySide(result, suffix string) {
 func (d *diagnosis) foundLabels() {
 	id := d.key.ID
 	risk := "it can change the access of every caller whose policies test the same"
-	for _, tag := range slices.Concat(d.own.TagList, d.replica.TagList) {
+	for _, tag := range slices.Concat(d.sourceKey.TagList, d.replica.TagList) {
 		name := *tag.TagKey
-		value, inSource := d.own.tags[name]
+		value, inSource := d.sourceKey.tags[name]
 		other, inTarget := d.replica.tags[name]
 		_, tested := d.classes.Class("aws:resourcetag/"+name, "")
-		if !d.after.NeedsTags || !tested || (value == other && inSource == inTarget) {
+		if !d.inTarget.NeedsTags || !tested || (value == other && inSource == inTarget) {
 			continue
 		}
-		edit := call("untag-resource", d.ReadyIn, "--key-id", id, "--tag-keys", jsonText([]string{name}))
+		edit := cliCommand("untag-resource", d.ReadyIn, "--key-id", id, "--tag-keys", jsonText([]string{name}))
 		if inSource {
 			tag.TagValue = &value
-			edit = call("tag-resource", d.ReadyIn, "--key-id", id, "--tags", jsonText([]kmsapi.Tag{tag}))
+			edit = cliCommand("tag-resource", d.ReadyIn, "--key-id", id, "--tags", jsonText([]kmsapi.Tag{tag}))
 		}
 		tester := "IAM policies test"
 		if strings.Contains(strings.ToLower(d.replica.Policy), strings.ToLower("aws:ResourceTag/"+name)) {
@@ -284,8 +285,8 @@ func (d *diagnosis) foundLabels() {
 		fix := d.command(risk, edit)
 		d.found(Fails, "tag", fix, "%s the tag %q of %s, which differs in %s", tester, name, id, d.ReadyIn)
 	}
-	if d.after.NeedsAliases {
-		fix := caution(risk, "give the replica the same aliases: "+strings.Join(d.own.Aliases, ", "))
+	if d.inTarget.NeedsAliases {
+		fix := withRisk(risk, "give the replica the same aliases: "+strings.Join(d.sourceKey.Aliases, ", "))
 		d.found(Fails, "alias", fix, "IAM policies test the aliases of %s, which differ in %s", id, d.ReadyIn)
 	}
 }

@@ -202,7 +202,7 @@ func TestRequestsThatDoNotCount(t *testing.T) {
 		)
 		f.expect(r, "unknown", "nothing to evaluate in 11 records", "not evaluated (6 requests)", "1  GetKeyPolicy", "AWS managed key",
 			"not counted: 1 request that services made with 1 single-Region key")
-		if r.Requests[apart] != 4 || r.Requests[leftOut] != 1 {
+		if r.Requests[notCounted] != 4 || r.Requests[keyRetired] != 1 {
 			t.Errorf("counts: %v", r.Requests)
 		}
 		foreign := []object{{"ARN": strings.Replace(keyARN(east, disabled), owner, partner, 1)}}

@@ -47,7 +47,7 @@ func (c *check) differences(key, replica *regionalKey) (list []string) {
 // effects reduces the key policy to one entry for each effect, principal and action, so that order, Sids, grouping
 // and wildcards do not matter. An entry is true for a Deny. It drops the values that name the Region away,
 // and the statements that cannot apply to the callers.
-func (k *regionalKey) effects(away string, callers audience) map[string]bool {
+func (k *regionalKey) effects(away string, callers principalSet) map[string]bool {
 	home := k.key.Region
 	local := func(values []string) (kept []string) {
 		for _, v := range values {
@@ -59,7 +59,7 @@ func (k *regionalKey) effects(away string, callers audience) map[string]bool {
 	}
 	set := map[string]bool{}
 	for _, s := range k.statementsFor(callers) {
-		forClients := slices.ContainsFunc(audienceOf(s), func(p principal) bool { return p.account != services })
+		forClients := slices.ContainsFunc(principalSetOf(s), func(p principal) bool { return p.account != services })
 		var scope []string
 		for _, c := range s.Conditions {
 			values := c.Values

@@ -33,35 +33,35 @@ func (d *diagnosis) plannedReplica() *regionalKey {
 
 // riskOfAllowing returns the reason why a copy of a grant or an Allow statement for the callers could let the
 // target Region allow what the source denies, or "" if there is none.
-func (d *diagnosis) riskOfAllowing(callers audience) string {
+func (d *diagnosis) riskOfAllowing(callers principalSet) string {
 	id := fmt.Sprint(callers)
-	risk, cached := d.own.allowingRisks[id]
+	risk, cached := d.sourceKey.allowingRisks[id]
 	if cached {
 		return risk
 	}
 	replica := d.plannedReplica()
-	if !includes(replica.effects(d.Region, callers), d.own.effects(d.ReadyIn, callers), true) {
+	if !includes(replica.effects(d.Region, callers), d.sourceKey.effects(d.ReadyIn, callers), true) {
 		risk = "the replica's policy lacks a Deny of the key's policy in " + d.Region
 	} else if name := d.regionalTest(replica, callers); name != "" {
 		risk = "a policy tests " + name + ", which can have another result in " + d.ReadyIn
 	}
-	d.own.allowingRisks[id] = risk
+	d.sourceKey.allowingRisks[id] = risk
 	return risk
 }
 
-// riskOfOpening is like riskOfAllowing for making the replica usable or giving it an alias, which affects all whom
+// riskOfEnabling is like riskOfAllowing for making the replica usable or giving it an alias, which affects all whom
 // it allows.
-func (d *diagnosis) riskOfOpening() string {
-	if d.own.openingRisk != nil {
-		return *d.own.openingRisk
+func (d *diagnosis) riskOfEnabling() string {
+	if d.sourceKey.enablingRisk != nil {
+		return *d.sourceKey.enablingRisk
 	}
 	replica := d.plannedReplica()
 	risk := "the replica's policy or grants allow more than those in " + d.Region
-	own, other := d.own.effects(d.ReadyIn, everyone), replica.effects(d.Region, everyone)
-	if includes(own, other, false) && includes(grantSet(d.own), grantSet(replica), false) {
+	own, other := d.sourceKey.effects(d.ReadyIn, everyone), replica.effects(d.Region, everyone)
+	if includes(own, other, false) && includes(grantSet(d.sourceKey), grantSet(replica), false) {
 		risk = d.riskOfAllowing(d.admitted(replica))
 	}
-	d.own.openingRisk = &risk
+	d.sourceKey.enablingRisk = &risk
 	return risk
 }
 
@@ -86,9 +86,9 @@ func grantSet(k *regionalKey) map[string]bool {
 
 // regionalTest names a test by which a policy can tell the replica from the key for one of the callers, or returns
 // "". It ignores a Region's name where [regionalKey.effects] has compared it.
-func (d *diagnosis) regionalTest(replica *regionalKey, callers audience) string {
+func (d *diagnosis) regionalTest(replica *regionalKey, callers principalSet) string {
 	var tests []policy.Condition
-	for _, t := range testsOf(slices.Concat(d.own.statementsFor(callers), replica.statementsFor(callers))) {
+	for _, t := range testsOf(slices.Concat(d.sourceKey.statementsFor(callers), replica.statementsFor(callers))) {
 		if d.probes(t, d.Region) != nil {
 			t.Values = slices.DeleteFunc(slices.Clone(t.Values), func(v string) bool {
 				return swapRegions(jsonText(v), d.Region, d.ReadyIn) != jsonText(v)
@@ -99,7 +99,7 @@ func (d *diagnosis) regionalTest(replica *regionalKey, callers audience) string 
 	// Only a Deny in the source or an Allow in the target can make the target more permissive.
 	iam := slices.DeleteFunc(d.iamStatementsFor(callers, replica.key), func(s policy.Statement) bool {
 		if s.Deny {
-			return !mayApply(s, d.own.key)
+			return !mayApply(s, d.sourceKey.key)
 		}
 		return !mayApply(s, replica.key)
 	})
@@ -107,7 +107,7 @@ func (d *diagnosis) regionalTest(replica *regionalKey, callers audience) string 
 		text := strings.ToLower(fmt.Sprint(t.Key, t.Values)) // the values can have policy variables
 		differs := strings.Contains(text, "kms:multiregionkeytype") || strings.Contains(text, "kms:resourcealiases") ||
 			strings.Contains(text, "${aws:requestedregion")
-		if strings.Contains(text, "aws:resourcetag/") && !maps.Equal(d.own.tags, replica.tags) {
+		if strings.Contains(text, "aws:resourcetag/") && !maps.Equal(d.sourceKey.tags, replica.tags) {
 			differs = true
 		}
 		if differs || d.dependsOnRegion(t) {
@@ -162,8 +162,8 @@ func (d *diagnosis) probes(t policy.Condition, region string) (values []string) 
 	return values
 }
 
-// call returns an operation of the AWS CLI for a Region, quoted for a shell.
-func call(operation, region string, args ...string) string {
+// cliCommand returns an operation of the AWS CLI for a Region, quoted for a shell.
+func cliCommand(operation, region string, args ...string) string {
 	words := []string{operation, "--region", region}
 	for _, arg := range args {
 		if escaped := escape.Line(arg); json.Valid([]byte(escaped)) { // JSON's own escapes work in every shell
@@ -177,16 +177,16 @@ func call(operation, region string, args ...string) string {
 // command returns calls as a command if there is no risk, and otherwise as a description.
 func (d *diagnosis) command(risk string, calls ...string) string {
 	if risk != "" {
-		return caution(risk, "use "+strings.Join(calls, ", then "))
+		return withRisk(risk, "use "+strings.Join(calls, ", then "))
 	}
-	if d.before.AssumedIAM {
+	if d.inSource.AssumedIAM {
 		d.Notes = append(d.Notes, "the commands assume that IAM policies which were not given treat both Regions alike")
 	}
 	return "aws kms " + strings.Join(calls, " && aws kms ")
 }
 
-// caution puts the risk, if any, before the description of an edit.
-func caution(risk, edit string) string {
+// withRisk puts the risk, if any, before the description of an edit.
+func withRisk(risk, edit string) string {
 	if risk == "" {
 		return edit
 	}
@@ -194,13 +194,13 @@ func caution(risk, edit string) string {
 }
 
 func (d *diagnosis) replicaPolicy() string {
-	return swapRegions(jsonText(json.RawMessage(d.own.Policy)), d.Region, d.ReadyIn)
+	return swapRegions(jsonText(json.RawMessage(d.sourceKey.Policy)), d.Region, d.ReadyIn)
 }
 
 // replicaTags returns the key's tags without those that only AWS can set.
 func (d *diagnosis) replicaTags() []kmsapi.Tag {
 	reserved := func(tag kmsapi.Tag) bool { return strings.HasPrefix(text(tag.TagKey), "aws:") }
-	return slices.DeleteFunc(slices.Clone(d.own.TagList), reserved)
+	return slices.DeleteFunc(slices.Clone(d.sourceKey.TagList), reserved)
 }
 
 // replicateFix creates a replica with the key's policy and tags. It would otherwise get the default policy.
@@ -209,11 +209,11 @@ func (d *diagnosis) replicateFix() string {
 	if tags := d.replicaTags(); len(tags) > 0 {
 		args = append(args, "--tags", jsonText(tags))
 	}
-	risk := d.riskOfOpening()
-	if risk == "" && strings.Contains(d.own.Policy, keyscan.DeletedAccount+":user/deleted-") {
+	risk := d.riskOfEnabling()
+	if risk == "" && strings.Contains(d.sourceKey.Policy, keyscan.DeletedAccount+":user/deleted-") {
 		risk = "the policy names a deleted principal, and KMS rejects it until you remove that"
 	}
-	return d.command(risk, call("replicate-key", d.own.primary, args...))
+	return d.command(risk, cliCommand("replicate-key", d.sourceKey.primary, args...))
 }
 
 // grantFix copies a grant to the replica. Its name and retiring principal let its owner find and retire it.
@@ -238,11 +238,11 @@ func (d *diagnosis) grantFix(g kmsapi.GrantListEntry) string {
 			args[i] = d.moveService(arg)
 		}
 	}
-	create := call("create-grant", d.ReadyIn, args...)
+	create := cliCommand("create-grant", d.ReadyIn, args...)
 	if d.movesContext && strings.Contains(jsonText(g.Constraints), ":"+d.Region+":") {
 		risk := "the grant is for a resource in " + d.ReadyIn + ", and the service creates one when you deploy that"
 		moved := strings.NewReplacer(":"+d.Region+":", ":"+d.ReadyIn+":", "."+d.Region+".", "."+d.ReadyIn+".")
 		return d.command(risk, moved.Replace(create))
 	}
-	return d.command(d.riskOfAllowing(audience{parsePrincipal(grantee(g))}), create)
+	return d.command(d.riskOfAllowing(principalSet{parsePrincipal(grantee(g))}), create)
 }

@@ -63,7 +63,7 @@ func (c *check) add(r *record) {
 	case c.groups[id] != nil:
 		c.groups[id].Requests++
 	case g.auxiliary() && c.auxiliary == maxAuxiliaryGroups:
-		c.Requests[apart]++
+		c.Requests[notCounted]++
 	case !g.auxiliary() && len(c.groups)-c.auxiliary == maxGroups:
 		c.Requests[unknown]++
 	default:
@@ -199,20 +199,20 @@ func (c *check) exclude(r *record, g *Group) (result, reason string) {
 	identified := isService || isServiceLinked(r)
 	singleRegion := slices.ContainsFunc(g.Keys, func(u *Use) bool { return !arn.IsMultiRegion(u.key.ID) })
 	if g.byService && (!identified || singleRegion) {
-		return apart, servicesOwn
+		return notCounted, servicesOwn
 	}
 	isManaged := func(alias string) bool { return strings.HasPrefix(alias, arn.AWSAliasPrefix) }
 	for _, u := range g.Keys {
 		switch k := c.source.find(u.key); {
 		case isManaged(u.alias), k != nil && slices.ContainsFunc(k.Aliases, isManaged):
-			return apart, "AWS managed key"
+			return notCounted, "AWS managed key"
 		case c.External && !c.known[u.key.Account] && !c.known[u.key.ID] && !c.known[r.UserIdentity.AccountID]:
-			return apart, "caller and key of other accounts" // as in an organization's trail
+			return notCounted, "caller and key of other accounts" // as in an organization's trail
 		case u.ARN == "":
 		case u.forService && !arn.IsMultiRegion(u.key.ID): // the service's resources elsewhere have their own keys
-			return apart, servicesSingleRegion
+			return notCounted, servicesSingleRegion
 		case c.retired(u.key):
-			return leftOut, "key since disabled or deleted"
+			return keyRetired, "key since disabled or deleted"
 		}
 	}
 	return "", ""

@@ -303,9 +303,9 @@ func (w *randomAccount) sendRandom(n int, callers []caller) (succeeded, denied [
 	for range n {
 		i := w.IntN(len(w.keys))
 		s := sent{caller: pick(w, callers...), operation: pick(w, operationsFor[w.usage[w.keys[i]]]...)}
-		in, made := object{"KeyId": w.keyName(i)}, product{}
+		in, created := object{"KeyId": w.keyName(i)}, product{}
 		if list := products[keyARN(east, w.keys[i])]; list != nil {
-			made = pick(w, list...)
+			created = pick(w, list...)
 		}
 		switch s.operation {
 		case "Encrypt":
@@ -313,17 +313,17 @@ func (w *randomAccount) sendRandom(n int, callers []caller) (succeeded, denied [
 		case "GenerateDataKey":
 			in["KeySpec"], in["EncryptionContext"] = "AES_256", w.context()
 		case "Decrypt":
-			in["CiphertextBlob"], in["EncryptionContext"] = made.data, made.context
+			in["CiphertextBlob"], in["EncryptionContext"] = created.data, created.context
 			in["KeyId"] = pick(w, in["KeyId"], nil)
 		case "ReEncrypt":
 			in = object{
-				"CiphertextBlob": made.data, "SourceEncryptionContext": made.context, "SourceKeyId": pick(w, in["KeyId"], nil),
+				"CiphertextBlob": created.data, "SourceEncryptionContext": created.context, "SourceKeyId": pick(w, in["KeyId"], nil),
 				"DestinationKeyId": w.keyName(pick(w, i, w.IntN(len(w.keys)))), "DestinationEncryptionContext": w.context(),
 			}
 		case "Sign":
 			in["Message"], in["SigningAlgorithm"] = "AAAA", "ECDSA_SHA_256"
 		case "GenerateMac", "VerifyMac":
-			in["Message"], in["MacAlgorithm"], in["Mac"] = "AAAA", "HMAC_SHA_256", made.data
+			in["Message"], in["MacAlgorithm"], in["Mac"] = "AAAA", "HMAC_SHA_256", created.data
 		}
 		if w.IntN(40) == 0 && s.name != "pat" { // the partner's request without a key would be another account's
 			s.operation, in = "GenerateRandom", object{"NumberOfBytes": 8}
@@ -453,9 +453,9 @@ func (w *randomAccount) compare() *Report {
 	for _, s := range requests {
 		result, names := Fails, ""
 		if slices.Contains(s.keys, keyARN(east, w.keys[0])) {
-			result = leftOut
+			result = keyRetired
 		} else if s.operation == "DescribeKey" && !used[s.keys[2]] {
-			result = apart
+			result = notCounted
 		} else if w.resend(s) {
 			result = Works
 		}

@@ -14,11 +14,11 @@ import (
 
 // Results of a group. A finding has Fails or unknown, and the report one of the first three.
 const (
-	Works   = "works"
-	Fails   = "fails"
-	unknown = "unknown"
-	apart   = "apart"    // does not count toward the result; the group has the reason, or an assumption lists it
-	leftOut = "left-out" // the key is no longer in use in the source Region
+	Works      = "works"
+	Fails      = "fails"
+	unknown    = "unknown"
+	notCounted = "apart"    // does not count toward the result; the group has the reason, or an assumption lists it
+	keyRetired = "left-out" // the key is no longer in use in the source Region
 )
 
 // Report is the result of [Run].
@@ -102,7 +102,7 @@ func (c *check) summarize() {
 	if c.Requests[unknown] > 0 { // so far, only those beyond maxGroups
 		c.Notes = append(c.Notes, "only 20,000 distinct requests were evaluated, and the rest are unknown")
 	}
-	if c.Requests[apart] > 0 { // likewise
+	if c.Requests[notCounted] > 0 { // likewise
 		c.Notes = append(c.Notes, "only 10,000 distinct requests of services and for new grants were evaluated")
 	}
 	used, inDoubt, singleRegion := map[arn.Key]bool{}, map[arn.Key]bool{}, map[arn.Key]bool{}
@@ -113,7 +113,7 @@ func (c *check) summarize() {
 				g.Result = cmp.Or(g.Result, Works)
 				(&diagnosis{check: c, Use: u, group: g}).run()
 				used[u.key] = used[u.key] || !g.auxiliary()
-				inDoubt[u.key] = inDoubt[u.key] || g.Result == apart
+				inDoubt[u.key] = inDoubt[u.key] || g.Result == notCounted
 			case g.Reason == servicesOwn && g.Operation != "DescribeKey":
 				inDoubt[u.key] = true
 			case g.Reason == servicesSingleRegion && !arn.IsMultiRegion(u.key.ID):

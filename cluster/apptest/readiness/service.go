@@ -165,7 +165,7 @@ func (u *Use) namesLostResource(g kmsapi.GrantListEntry) bool {
 // lackingServiceFact names an unknown fact about a service's request with which the target Region might allow what
 // it has denied, or returns "". Predictions report only the facts that conditions test.
 func (d *diagnosis) lackingServiceFact() string {
-	if !d.forService || d.replica == nil || d.after.Allowed || d.after.Reason == "explicit-deny" {
+	if !d.forService || d.replica == nil || d.inTarget.Allowed || d.inTarget.Reason == "explicit-deny" {
 		return ""
 	}
 	caller := d.moveService(d.principalInSource(d.Use))

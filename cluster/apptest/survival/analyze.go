@@ -185,7 +185,7 @@ const (
 // attribute makes f the cause of each request in the period that no other fault explains better. It returns the
 // number of requests to the fault's Regions.
 func (t *trace) attribute(f *injection, period span) (requests int) {
-	reached, evidenceFor := reaches(f.Fault), weigh(f.Fault)
+	reached, evidenceFor := reaches(f.Fault), evidenceRanker(f.Fault)
 	for _, r := range t.during(period) {
 		if !reached(r.region) {
 			continue
@@ -200,8 +200,8 @@ func (t *trace) attribute(f *injection, period span) (requests int) {
 	return requests
 }
 
-// weigh returns a function that ranks the evidence that f has caused the outcome of a request that it reaches.
-func weigh(f chaos.Fault) func(*outcome) evidence {
+// evidenceRanker returns a function that ranks the evidence that f has caused the outcome of a request that it reaches.
+func evidenceRanker(f chaos.Fault) func(*outcome) evidence {
 	rule, outage, impairs := isRule(f), isOutage(f), impaired(f) != ""
 	return func(o *outcome) evidence {
 		ownHit := o.effect == rules.Effect(f.Kind)
@@ -232,7 +232,7 @@ func (t *trace) byOperation(outages []*injection) map[string]operation {
 		down := impaired(f.Fault)
 		for _, r := range t.during(f.span()) {
 			if r.err == "" && r.region != down {
-				workElsewhere[f] = max(workElsewhere[f], substance(r.operation))
+				workElsewhere[f] = max(workElsewhere[f], workRank(r.operation))
 			}
 		}
 	}
@@ -240,16 +240,16 @@ func (t *trace) byOperation(outages []*injection) map[string]operation {
 	for i := range t.requests {
 		r := &t.requests[i]
 		work := workElsewhere[r.cause]
-		if isProbe := substance(r.operation) < work; !isProbe {
+		if isProbe := workRank(r.operation) < work; !isProbe {
 			operations[r.operation] = append(operations[r.operation], r)
 		}
 	}
 	return operations
 }
 
-// substance ranks an operation: 0 for STS, whose failover shows only in the KMS requests that follow, 1 if it only
+// workRank ranks an operation: 0 for STS, whose failover shows only in the KMS requests that follow, 1 if it only
 // reads metadata, 2 if it uses no key, and otherwise 3.
-func substance(operation string) int {
+func workRank(operation string) int {
 	switch operation {
 	case rules.STS:
 		return 0

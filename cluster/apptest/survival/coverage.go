@@ -21,7 +21,7 @@ type Coverage struct {
 	Ran     int `json:"ran"`
 	Met     int `json:"met"`
 
-	seen Result // replaces Survived in text, unless a load or a check has verified the program's work
+	survivedLabel Result // replaces Survived in text, unless a load or a check has verified the program's work
 }
 
 // What the requests alone show of a kind of fault that the program has survived.
@@ -31,7 +31,7 @@ const (
 )
 
 // label returns the name of the result in text.
-func (c Coverage) label() Result { return cmp.Or(c.seen, c.Result) }
+func (c Coverage) label() Result { return cmp.Or(c.survivedLabel, c.Result) }
 
 // A Result is the outcome for one kind of fault.
 type Result string
@@ -81,7 +81,7 @@ func (r *Report) coverage(o *Options) []Coverage {
 // coverageOf returns the result for the kind of the fault f.
 func (r *Report) coverageOf(f chaos.Fault, o *Options) Coverage {
 	c := Coverage{Name: kindName(f)}
-	left := isOutage(f) && r.left[impaired(f)]
+	left := isOutage(f) && r.leftRegions[impaired(f)]
 	var failed, workedElsewhere, failedRequest bool
 	var givenUp int
 	var moved *Impact // the slowest failover
@@ -126,9 +126,9 @@ func (r *Report) coverageOf(f chaos.Fault, o *Options) Coverage {
 	}
 
 	if c.Result == Survived && !o.verifiesWork() {
-		c.seen = noFailure
+		c.survivedLabel = noFailure
 		if failedRequest {
-			c.seen = retried
+			c.survivedLabel = retried
 		}
 	}
 	return c

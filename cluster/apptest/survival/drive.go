@@ -19,8 +19,8 @@ import (
 const (
 	// convergeTimeout bounds the waits for replication before the command and before the check.
 	convergeTimeout = 30 * time.Second
-	// aftermath is how long a service without a load keeps running after the last fault.
-	aftermath = 2 * time.Second
+	// runAfterFaults is how long a service without a load keeps running after the last fault.
+	runAfterFaults = 2 * time.Second
 	// scheduleStep is the precision with which a schedule repeats the faults that have run.
 	scheduleStep = 100 * time.Millisecond
 	// faultsEndedFile appears in the program's directory when the last fault has been undone.
@@ -41,7 +41,7 @@ func (r *run) drive(ctx context.Context, inject injectFunc) error {
 	if err := r.runCommand(ctx, newTracker(r.api.Calls, log.Last), inject); err != nil {
 		return err
 	}
-	if r.Check == "" || ctx.Err() != nil || (!r.report.Exit.OK() && !r.report.stopped) {
+	if r.Check == "" || ctx.Err() != nil || (!r.report.Exit.OK() && !r.report.serviceStopped) {
 		return nil
 	}
 	r.awaitReplication(ctx)
@@ -52,11 +52,11 @@ func (r *run) drive(ctx context.Context, inject injectFunc) error {
 
 // runCommand runs the command and its load until both have ended, and injects the faults meanwhile.
 func (r *run) runCommand(ctx context.Context, requests *tracker, inject injectFunc) error {
-	openingRules, err := r.armOpening(ctx)
+	initialRules, err := r.armInitial(ctx)
 	if err != nil {
 		return err
 	}
-	defer r.disarm(ctx, openingRules...)
+	defer r.disarm(ctx, initialRules...)
 	defer r.forgetGroups()
 	p, err := r.start(r.Command, &r.report.output)
 	if err != nil {
@@ -86,8 +86,8 @@ func (r *run) runCommand(ctx context.Context, requests *tracker, inject injectFu
 	var faults []injection
 	exitDeadline := time.Now().Add(r.Timeout) // a command without requests gets no more time
 	if r.awaitFirstRequest(working, requests) {
-		faults = r.injectFaults(working, requests, func(n int) { r.disarm(ctx, openingRules[n]) }, inject)
-		exitDeadline = requests.zero.Add(max(r.For, time.Since(requests.zero)) + r.Timeout)
+		faults = r.injectFaults(working, requests, func(n int) { r.disarm(ctx, initialRules[n]) }, inject)
+		exitDeadline = requests.firstRequestAt.Add(max(r.For, time.Since(requests.firstRequestAt)) + r.Timeout)
 	}
 	var markErr error
 	faults = r.finishFaults(working, requests, faults, inject, func() {
@@ -120,89 +120,89 @@ func (r *run) awaitFirstRequest(ctx context.Context, requests *tracker) bool {
 	select {
 	case <-requests.began:
 	case <-ctx.Done():
-		// An opening fault may have ended the program between two polls. The final poll reports errors.
+		// An initial fault may have ended the program between two polls. The final poll reports errors.
 		_ = requests.poll(context.WithoutCancel(ctx))
 	case <-time.After(r.Timeout):
 	}
 	return requests.count() > 0
 }
 
-// injectFaults plays the schedule until it ends or ctx is done, and undoes the faults. disarm ends the nth opening one.
+// injectFaults plays the schedule until it ends or ctx is done, and undoes the faults. disarm ends the nth initial one.
 func (r *run) injectFaults(ctx context.Context, t *tracker, disarm func(n int), inject injectFunc) []injection {
 	generated := r.Schedule == nil
 	schedule := r.Schedule
 	if generated {
-		schedule = r.Generate(r.report.shape, t.home)
+		schedule = r.Generate(r.report.shape, t.firstRegion)
 	}
 	r.report.planned, r.report.Schedule = schedule, schedule.String()
 	r.Note("injecting %s; seed %d", view.Count(len(schedule), "fault"), r.Seed)
 
 	var shift time.Duration
 	if r.Load != "" { // the service may have sent its first request long before the load began
-		shift = time.Since(t.zero)
+		shift = time.Since(t.firstRequestAt)
 	}
 	apply := func(ctx context.Context, f chaos.Fault) injection {
 		a := inject(ctx, f)
-		end := time.Since(t.zero)
+		end := time.Since(t.firstRequestAt)
 		begin := end - time.Duration(a.End-a.Begin)
 		if generated { // held outages have moved it
 			a.Fault.At = (begin - shift).Truncate(scheduleStep)
 		} else if a.Error == "" {
-			a.Error = cmp.Or(a.Idle, a.Displaced)
+			a.Error = cmp.Or(a.Idle, a.TimingNote)
 		}
 		return injection{Fault: a.Fault, begin: begin, undoing: min(begin+f.For, end), end: end, err: a.Error}
 	}
 	// An early outage does not wait for the program's return, which would keep the other Regions from going down
-	// before a short job ends. Its Region gets a full turn later. See [generator.earlyOutages].
+	// before a short job ends. Its Region gets a full phase later. See [generator.earlyOutages].
 	earlyOutages := len(r.SurviveOutage) - 1
-	p := &player{zero: t.zero, inject: func(ctx context.Context, f chaos.Fault) injection {
-		held := generated && isOutage(f) && generatedInTurns(f.Kind)
+	p := &player{firstRequestAt: t.firstRequestAt, inject: func(ctx context.Context, f chaos.Fault) injection {
+		held := generated && isOutage(f) && generatedInPhases(f.Kind)
 		if held && earlyOutages > 0 {
 			earlyOutages--
 		} else if held {
 			r.awaitReturn(ctx, t, impaired(f))
 		}
 		if r.Verbose {
-			r.Note("%6.2f s  %s", time.Since(t.zero).Seconds(), f)
+			r.Note("%6.2f s  %s", time.Since(t.firstRequestAt).Seconds(), f)
 		}
 		if held {
 			return holdOutage(ctx, f, t, apply)
 		}
 		return apply(ctx, f)
 	}}
-	bounded, cancel := context.WithDeadline(ctx, t.zero.Add(shift+r.For))
+	bounded, cancel := context.WithDeadline(ctx, t.firstRequestAt.Add(shift+r.For))
 	defer cancel()
 
-	var opening []<-chan struct{}
-	var turns, onTime chaos.Schedule
+	var initial []<-chan struct{}
+	var phases, onTime chaos.Schedule
 	for _, f := range schedule {
 		switch {
-		case isOpening(f):
-			n := len(opening)
-			opening = append(opening, p.launch(generated, func() injection {
-				result := awaitOpening(bounded, f, t)
+		case isInitial(f):
+			n := len(initial)
+			initial = append(initial, p.launch(generated, func() injection {
+				result := awaitInitial(bounded, f, t)
 				disarm(n)
 				result.end = p.now()
 				return result
 			}))
-		case generated && generatedInTurns(f.Kind):
-			turns = append(turns, f)
+		case generated && generatedInPhases(f.Kind):
+			phases = append(phases, f)
 		default:
 			onTime = append(onTime, f)
 		}
 	}
 	p.all.Go(func() { p.playOnTime(bounded, onTime, shift) })
-	if len(turns) > 0 {
+	if len(phases) > 0 {
 		// Let the program start up, and show what it does while all Regions work.
-		timeout, cancel := context.WithTimeout(ctx, openingWait)
+		timeout, cancel := context.WithTimeout(ctx, initialWait)
 		defer cancel()
-		for _, ended := range opening {
+		for _, ended := range initial {
 			select {
 			case <-ended:
 			case <-timeout.Done():
 			}
 		}
-		p.playTurns(ctx, turns, t.home, r.required(turns), r.For)
+		p.playPhases(ctx, phases, t.firstRegion, r.required(phases), r.For)
 	}
 	return p.wait()
 }
@@ -226,7 +226,8 @@ func (r *run) endCommand(ctx context.Context, p *command.Process, requests *trac
 	if r.Load == "" && requests.count() > 0 {
 		alive, stop := p.UntilExit(ctx)
 		defer stop()
-		sleepUntil(alive, requests.zero.Add(max(time.Since(requests.zero)+aftermath, r.MinLength)))
+		first := requests.firstRequestAt
+		sleepUntil(alive, first.Add(max(time.Since(first)+runAfterFaults, r.MinLength)))
 		// If an operation is failing now, stopping the service would hide for how long.
 		limit := time.Now().Add(r.MaxOutage)
 		for alive.Err() == nil && requests.failing() && time.Now().Before(limit) {
@@ -236,7 +237,7 @@ func (r *run) endCommand(ctx context.Context, p *command.Process, requests *trac
 	if p.Running(ctx) {
 		r.Note("sending SIGTERM to the service")
 	}
-	r.report.Exit, r.report.stopped = p.StopService(ctx, r.Timeout)
+	r.report.Exit, r.report.serviceStopped = p.StopService(ctx, r.Timeout)
 }
 
 // awaitReplication waits for the Regions to converge. The checker "settled" reports if they never do.

@@ -19,7 +19,7 @@ type injection struct {
 	undoing time.Duration // before anything was done to end it
 	end     time.Duration // after it was undone
 	err     string        // why it could not be injected or undone
-	// absorbed is set if the program is back in the Region after an opening fault, and so has no reason to avoid it.
+	// absorbed is set if the program is back in the Region after an initial fault, and so has no reason to avoid it.
 	absorbed bool
 
 	// These describe a generated outage.

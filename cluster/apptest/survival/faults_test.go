@@ -11,7 +11,7 @@ import (
 
 func TestClassifyFaults(t *testing.T) {
 	// The results are the name, the impaired Region, and whether the fault reaches eu-west-1, is a rule, is
-	// transient, changes keys and is an opening fault.
+	// transient, changes keys and is an initial fault.
 	for line, want := range map[string]string{
 		"0s kill us-east-1 for 1s":                  "outage of us-east-1 (killed nodes)|us-east-1|.....",
 		"0s pause us-east-1/majority for 1s":        "outage of us-east-1 (paused nodes)|us-east-1|.....",
@@ -41,7 +41,7 @@ func TestClassifyFaults(t *testing.T) {
 		f := schedule(t, line)[0]
 		var got strings.Builder
 		fmt.Fprintf(&got, "%s|%s|", kindName(f), impaired(f))
-		for _, is := range []bool{reaches(f)(west), isRule(f), isTransient(f), changesKeys(f), isOpening(f)} {
+		for _, is := range []bool{reaches(f)(west), isRule(f), isTransient(f), changesKeys(f), isInitial(f)} {
 			got.WriteString(map[bool]string{true: "x", false: "."}[is])
 		}
 		if got.String() != want {
@@ -50,13 +50,13 @@ func TestClassifyFaults(t *testing.T) {
 	}
 }
 
-func TestOpeningRuleKeepsFilters(t *testing.T) {
+func TestInitialRuleKeepsFilters(t *testing.T) {
 	s, err := chaos.ParseSchedule("0s rule add error --region us-east-1 --operation Sign --count 2 --attempts all --for 1s")
 	if err != nil {
 		t.Fatal(err)
 	}
 	want := rules.Rule{Effect: rules.Error, Region: "us-east-1", Operation: "Sign", Count: 2, Attempts: "all", Seed: 7}
-	if got := openingRule(s[0], 7); got != want {
+	if got := initialRule(s[0], 7); got != want {
 		t.Errorf("got %#v, want %#v", got, want)
 	}
 }

@@ -15,33 +15,33 @@ import (
 const MaxFor = 24 * time.Hour
 
 const (
-	// recovery is how long a Region serves before another one is impaired.
-	recovery = 5 * time.Second
+	// recoveryTime is how long a Region serves before another one is impaired.
+	recoveryTime = 5 * time.Second
 	// restartTime is the time that a schedule allows killed nodes to become ready.
 	restartTime = time.Second
 	// margin is the time without faults at the start and the end of a schedule.
 	margin = 500 * time.Millisecond
 	// minOutage outlasts the one-second timeout of an impatient client.
 	minOutage = 1200 * time.Millisecond
-	// turnLength is how long the faults stay in one Region.
-	turnLength = 15 * time.Second
+	// phaseLength is how long the faults stay in one Region.
+	phaseLength = 15 * time.Second
 	// killedNodes is the form of an outage that no fault rule injects.
 	killedNodes = "kill"
 )
 
-// fairKinds are the kinds of fault that a correct AWS client survives, as a generator uses them.
-var fairKinds = []chaos.Kind{chaos.Kill, chaos.Isolate, chaos.Cut, chaos.Latency, chaos.Throttle, chaos.Error}
+// survivableKinds are the kinds of fault that a correct AWS client survives, as a generator uses them.
+var survivableKinds = []chaos.Kind{chaos.Kill, chaos.Isolate, chaos.Cut, chaos.Latency, chaos.Throttle, chaos.Error}
 
 // A Plan determines a generated schedule.
 type Plan struct {
 	Seed          uint64
 	For           time.Duration
-	Kinds         []chaos.Kind  // nil selects the fair ones
+	Kinds         []chaos.Kind  // nil selects survivableKinds
 	SurviveOutage []string      // Regions that go down, without duplicates
 	HangLimit     time.Duration // how long an outage waits for a failover; 0 selects a default
 	MaxOutage     time.Duration // longest allowed outage of an operation; 0 allows any
 
-	withoutOpening bool // the program's first requests get no faults
+	withoutInitial bool // the program's first requests get no faults
 }
 
 // hangLimit returns how long an outage waits for a failover. By default, that clearly exceeds MaxOutage.
@@ -51,7 +51,7 @@ func (p Plan) hangLimit() time.Duration {
 
 func (p Plan) kinds() []chaos.Kind {
 	if p.Kinds == nil {
-		return fairKinds
+		return survivableKinds
 	}
 	return p.Kinds
 }
@@ -59,25 +59,25 @@ func (p Plan) kinds() []chaos.Kind {
 // Generate returns a random fault schedule for testing a program on a cluster of the given shape. home is
 // the Region of the program's first request.
 //
-// The faults that fail most programs come first: the opening faults, and then every form of outage in each
-// Region of SurviveOutage, even if that exceeds For. So that the program can always fail over, the Regions take
-// turns at being impaired, with a pause between turns. After a turn's outages, faults of nodes, requests and links
-// overlap. Every round of turns includes home, so that even a short run hits the program.
+// The faults that fail most programs come first: the initial faults, and then every form of outage in each
+// Region of SurviveOutage, even if that exceeds For. So that the program can always fail over, the Regions are
+// impaired one per phase, with a pause between phases. After a phase's outages, faults of nodes, requests and links
+// overlap. Every round of phases includes firstRegion, so that even a short run hits the program.
 //
 // An outage ends early if the program fails over; see [holdOutage]. One that may last for the hang limit is listed
 // with that duration, but counts toward For with its shortest.
-func (p Plan) Generate(shape chaos.Shape, home string) chaos.Schedule {
+func (p Plan) Generate(shape chaos.Shape, firstRegion string) chaos.Schedule {
 	g := &generator{Plan: p, shape: shape, random: rand.New(rand.NewPCG(p.Seed, 0)), end: p.For - margin}
-	g.faults = p.opening(home)
-	at := g.earlyOutages(home)
+	g.faults = p.initialFaults(firstRegion)
+	at := g.earlyOutages(firstRegion)
 	for round := 0; round == 0 || at < g.end; round++ {
-		for _, region := range g.round(round, home) {
-			at = g.turn(region, round, at) + recovery
+		for _, region := range g.round(round, firstRegion) {
+			at = g.phase(region, round, at) + recoveryTime
 		}
 	}
-	// If the user selected kinds of fault that turns do not cover, add those from the general generator of
+	// If the user selected kinds of fault that phases do not cover, add those from the general generator of
 	// package chaos. They can hit any Region at any time.
-	otherKinds := slices.DeleteFunc(slices.Clone(p.kinds()), generatedInTurns)
+	otherKinds := slices.DeleteFunc(slices.Clone(p.kinds()), generatedInPhases)
 	if len(otherKinds) > 0 {
 		g.faults = append(g.faults, chaos.GenerateFaults(p.Seed, shape, p.For, otherKinds)...)
 	}
@@ -85,18 +85,18 @@ func (p Plan) Generate(shape chaos.Shape, home string) chaos.Schedule {
 	return g.faults
 }
 
-// opening returns the faults for the program's first requests: one is throttled, and the next gets an error.
-func (p Plan) opening(home string) (faults chaos.Schedule) {
-	// They may wait for a request throughout the first turn, unless another Region must go down before.
-	length := turnLength
-	if slices.ContainsFunc(p.SurviveOutage, func(region string) bool { return region != home }) {
-		length = openingWait
+// initialFaults returns the faults for the program's first requests: one is throttled, and the next gets an error.
+func (p Plan) initialFaults(firstRegion string) (faults chaos.Schedule) {
+	// They may wait for a request throughout the first phase, unless another Region must go down before.
+	length := phaseLength
+	if slices.ContainsFunc(p.SurviveOutage, func(region string) bool { return region != firstRegion }) {
+		length = initialWait
 	}
 	for _, kind := range []chaos.Kind{chaos.Throttle, chaos.Error} {
-		if slices.Contains(p.kinds(), kind) && !p.withoutOpening {
+		if slices.Contains(p.kinds(), kind) && !p.withoutInitial {
 			faults = append(faults, chaos.Fault{
 				Kind:     kind,
-				Places:   []string{home},
+				Places:   []string{firstRegion},
 				For:      min(length, p.For),
 				Attempts: rules.AttemptsFair,
 				Count:    1,
@@ -116,9 +116,9 @@ func (p Plan) required(s chaos.Schedule) (n int) {
 	return n
 }
 
-// generatedInTurns reports whether the Regions' turns include faults of kind k.
-func generatedInTurns(k chaos.Kind) bool {
-	return k == chaos.Outage || k == chaos.LostResponse || slices.Contains(fairKinds, k)
+// generatedInPhases reports whether the Regions' phases include faults of kind k.
+func generatedInPhases(k chaos.Kind) bool {
+	return k == chaos.Outage || k == chaos.LostResponse || slices.Contains(survivableKinds, k)
 }
 
 type generator struct {
@@ -130,24 +130,24 @@ type generator struct {
 }
 
 // earlyOutages takes each Region of SurviveOutage but one down once, and leaves the remaining one to take the
-// first turn. A command that exits early has then met an outage of each. It returns the start of the first turn.
+// first phase. A command that exits early has then met an outage of each. It returns the start of the first phase.
 func (g *generator) earlyOutages(home string) time.Duration {
 	at := margin
 	regions := slices.Clone(g.SurviveOutage)
 	slices.SortStableFunc(regions, func(a, b string) int { return compareBools(b == home, a == home) })
 	last := max(len(regions)-1, 0)
 	for _, region := range regions[:last] {
-		at = g.hold(outage(region, rules.ModeFail), at) + recovery
+		at = g.hold(outage(region, rules.ModeFail), at) + recoveryTime
 	}
 	g.SurviveOutage = slices.Concat(regions[last:], regions[:last])
 	return at
 }
 
-// round returns the Regions that take a turn in round n.
-func (g *generator) round(n int, home string) []string {
+// round returns the Regions that have a phase in round n.
+func (g *generator) round(n int, firstRegion string) []string {
 	regions := slices.Clone(g.SurviveOutage)
-	if !slices.Contains(regions, home) {
-		regions = append(regions, home)
+	if !slices.Contains(regions, firstRegion) {
+		regions = append(regions, firstRegion)
 	}
 	rest := slices.DeleteFunc(slices.Clone(g.shape.Regions), func(r string) bool { return slices.Contains(regions, r) })
 	if len(rest) > 0 {
@@ -156,10 +156,10 @@ func (g *generator) round(n int, home string) []string {
 	return regions
 }
 
-// turn adds the faults of one Region, and returns the time at which they have ended.
-func (g *generator) turn(region string, round int, at time.Duration) time.Duration {
+// phase adds the faults of one Region, and returns the time at which they have ended.
+func (g *generator) phase(region string, round int, at time.Duration) time.Duration {
 	mustSurvive := slices.Contains(g.SurviveOutage, region)
-	end := min(at+turnLength, g.end)
+	end := min(at+phaseLength, g.end)
 	if mustSurvive || slices.Contains(g.Kinds, chaos.Outage) {
 		// Silence comes last, because it may block the program for long.
 		forms := []string{rules.ModeFail, rules.ModeRefuse, killedNodes, rules.ModeHang}

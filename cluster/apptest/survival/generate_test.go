@@ -44,7 +44,7 @@ func TestSchedulesAreFairAndHit(t *testing.T) {
 			t.Fatalf("%+v: second fault = %v, want %v", p, s[1].Kind, chaos.Error)
 		}
 		for i, want := range []bool{true, true, false} {
-			if got := isOpening(s[i]); got != want {
+			if got := isInitial(s[i]); got != want {
 				t.Fatalf("%+v: isOpening(%s) = %t, want %t", p, s[i], got, want)
 			}
 		}
@@ -58,7 +58,7 @@ func unfairness(p Plan, s chaos.Schedule) string {
 			return "wrong outages in " + region
 		}
 	}
-	s = slices.DeleteFunc(slices.Clone(s), isOpening)
+	s = slices.DeleteFunc(slices.Clone(s), isInitial)
 	end := p.For
 	for i, f := range s {
 		if isOutage(f) {
@@ -75,7 +75,7 @@ func unfairness(p Plan, s chaos.Schedule) string {
 			if (isOutage(earlier) || isOutage(f)) && f.At < plannedEnd(earlier) {
 				return f.String() + " overlaps " + earlier.String()
 			}
-			if a != "" && b != "" && a != b && f.At < earlier.At+earlier.For+recovery {
+			if a != "" && b != "" && a != b && f.At < earlier.At+earlier.For+recoveryTime {
 				return f.String() + " is too soon after " + earlier.String()
 			}
 		}
@@ -110,19 +110,19 @@ func TestEachRegionMeetsEveryOutageWithSilenceLast(t *testing.T) {
 
 func TestLongRunVisitsEveryRegion(t *testing.T) {
 	s := Plan{For: 10 * time.Minute, SurviveOutage: []string{east}}.Generate(threeRegions, east)
-	var turns []string
+	var phases []string
 	var longest time.Duration
 	for _, f := range s {
 		if region := impaired(f); region != "" {
-			turns = append(turns, region)
+			phases = append(phases, region)
 		}
 		if f.Mode == rules.ModeFail {
 			longest = max(longest, f.For)
 		}
 	}
-	turns = slices.Compact(turns)
-	if !slices.Equal(turns[:5], []string{east, west, east, south, east}) || longest < 12*time.Second {
-		t.Errorf("the turns are %v, and the longest outage takes %v", turns, longest)
+	phases = slices.Compact(phases)
+	if !slices.Equal(phases[:5], []string{east, west, east, south, east}) || longest < 12*time.Second {
+		t.Errorf("the turns are %v, and the longest outage takes %v", phases, longest)
 	}
 }
 
@@ -151,17 +151,17 @@ func TestOutagesThatNeedNotBeSurvivedBeginShort(t *testing.T) {
 	}
 }
 
-func TestOpeningEndsBeforeAnotherRegionGoesDown(t *testing.T) {
+func TestInitialFaultEndsBeforeAnotherRegionGoesDown(t *testing.T) {
 	for _, c := range []struct {
 		plan Plan
 		want time.Duration
 	}{
-		{Plan{For: time.Minute}, turnLength},
-		{Plan{For: time.Minute, SurviveOutage: []string{east}}, turnLength},
-		{Plan{For: time.Minute, SurviveOutage: []string{east, west}}, openingWait},
+		{Plan{For: time.Minute}, phaseLength},
+		{Plan{For: time.Minute, SurviveOutage: []string{east}}, phaseLength},
+		{Plan{For: time.Minute, SurviveOutage: []string{east, west}}, initialWait},
 		{Plan{For: time.Second}, time.Second},
 	} {
-		if got := c.plan.opening(east)[0].For; got != c.want {
+		if got := c.plan.initialFaults(east)[0].For; got != c.want {
 			t.Errorf("%+v: %v, want %v", c.plan, got, c.want)
 		}
 	}
@@ -196,7 +196,7 @@ func TestPlayer(t *testing.T) {
 		},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			p := &player{zero: time.Now()}
+			p := &player{firstRequestAt: time.Now()}
 			p.inject = func(_ context.Context, f chaos.Fault) injection {
 				begin := p.now()
 				time.Sleep(c.takes)
@@ -205,7 +205,7 @@ func TestPlayer(t *testing.T) {
 			if c.onTime {
 				p.playOnTime(t.Context(), schedule(t, c.schedule), 0)
 			} else {
-				p.playTurns(t.Context(), schedule(t, c.schedule), east, c.required, c.length)
+				p.playPhases(t.Context(), schedule(t, c.schedule), east, c.required, c.length)
 			}
 			var got []string
 			for _, f := range p.wait() {
@@ -218,13 +218,13 @@ func TestPlayer(t *testing.T) {
 	}
 }
 
-func TestOnlyANoticedOpeningNeedsRecovery(t *testing.T) {
-	for absorbed, want := range map[bool]time.Duration{true: time.Second, false: recovery} {
+func TestOnlyANoticedInitialFaultNeedsRecovery(t *testing.T) {
+	for absorbed, want := range map[bool]time.Duration{true: time.Second, false: recoveryTime} {
 		synctest.Test(t, func(t *testing.T) {
-			p := &player{zero: time.Now()}
+			p := &player{firstRequestAt: time.Now()}
 			p.inject = func(_ context.Context, f chaos.Fault) injection { return injection{Fault: f, begin: p.now()} }
 			<-p.launch(true, func() injection { return injection{absorbed: absorbed} })
-			p.playTurns(t.Context(), schedule(t, "1s outage eu-west-1 for 1s"), east, 1, time.Minute)
+			p.playPhases(t.Context(), schedule(t, "1s outage eu-west-1 for 1s"), east, 1, time.Minute)
 			if done := p.wait(); len(done) != 1 || done[0].begin != want {
 				t.Errorf("absorbed %t: got %v, want one fault at %v", absorbed, done, want)
 			}

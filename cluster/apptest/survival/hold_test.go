@@ -151,7 +151,7 @@ func simulate(t *testing.T, seed uint64, workers int, job application, change fu
 			down:    map[string]chaos.Fault{},
 			undone:  map[string]chan struct{}{},
 		}
-		if o.withoutOpening {
+		if o.withoutInitial {
 			s.opening = nil
 		}
 		requests := follow(t, &s.log)
@@ -160,7 +160,7 @@ func simulate(t *testing.T, seed uint64, workers int, job application, change fu
 		s.exit = exit
 		var crash sync.Once
 		var program sync.WaitGroup
-		beforeEnd, tellProgram := context.WithCancel(alive)
+		beforeEnd, notifyProgram := context.WithCancel(alive)
 		for worker := range workers {
 			program.Go(func() {
 				time.Sleep(time.Duration(worker) * 300 * time.Microsecond)
@@ -180,7 +180,7 @@ func simulate(t *testing.T, seed uint64, workers int, job application, change fu
 		}()
 		r := &run{Options: o, report: report}
 		faults := r.injectFaults(alive, requests, func(int) {}, s.inject)
-		faults = r.finishFaults(alive, requests, faults, s.inject, tellProgram)
+		faults = r.finishFaults(alive, requests, faults, s.inject, notifyProgram)
 		program.Wait()
 		ended := time.Now()
 		time.Sleep(2 * pollInterval)
@@ -300,7 +300,7 @@ func TestProgramThatLeavesAtItsStartRunsAgain(t *testing.T) {
 	if !r.leftBeforeOutage(&Options{Plan: Plan{SurviveOutage: []string{east}}}) {
 		t.Errorf("the first run calls for no other:%s", r)
 	}
-	r = simulate(t, 1, 1, breaker(time.Hour, 0), func(o *Options) { o.withoutOpening = true })
+	r = simulate(t, 1, 1, breaker(time.Hour, 0), func(o *Options) { o.withoutInitial = true })
 	if r.Verdict != Passed {
 		t.Errorf("the second run has not passed:%s", r)
 	}
@@ -395,7 +395,7 @@ func TestShortJobMeetsAnOutageOfEachRegion(t *testing.T) {
 			if end.IsZero() {
 				end = time.Now().Add(30 * time.Second)
 			}
-			for s.call("Encrypt", region, time.Second, 0) != success { // even the opening throttle moves it for good
+			for s.call("Encrypt", region, time.Second, 0) != success { // even the initial throttle moves it for good
 				region, other = other, region
 			}
 			if time.Now().After(end) {
@@ -448,8 +448,8 @@ func TestHoldOver(t *testing.T) {
 		{"1-2 east held", 15 * time.Second, false},
 		{"1-2 east held", 16 * time.Second, true},
 	} {
-		h := hold{Fault: schedule(t, "0s outage us-east-1 mode hang for 15s")[0], presence: presence{expected: true}}
-		if got := h.over(requests(t, c.requests), c.now); got != c.want {
+		h := heldOutage{Fault: schedule(t, "0s outage us-east-1 mode hang for 15s")[0], presence: presence{expected: true}}
+		if got := h.isOver(requests(t, c.requests), c.now); got != c.want {
 			t.Errorf("%s at %v: over is %t", c.requests, c.now, got)
 		}
 	}

@@ -63,7 +63,7 @@ func (r *Report) WriteHTML(w io.Writer) error {
 
 func (r *Report) status() report.Status {
 	switch {
-	case r.Verdict == Passed && r.GivenUp == 0 && len(r.left) == 0:
+	case r.Verdict == Passed && r.GivenUp == 0 && len(r.leftRegions) == 0:
 		return report.Pass
 	case r.Verdict == Passed || r.Verdict == Inconclusive:
 		return report.Warn
@@ -86,7 +86,8 @@ func linePerFact(facts report.Facts) (rows report.Facts) {
 // inconclusive result, and then an overview of all. They are collapsed unless Meridian failed.
 func (r *Report) checkerSections() []report.Section {
 	const noTitle = "" // only the page's sections are used
-	sections := append(checkreport.NewPage(noTitle, r.Checkers, r.marked...).Sections, checkreport.Checkers(r.Checkers))
+	sections := checkreport.NewPage(noTitle, r.Checkers, r.recordedFaults...).Sections
+	sections = append(sections, checkreport.Checkers(r.Checkers))
 	for i := range sections {
 		sections[i].Title = "Meridian: " + strings.ToLower(sections[i].Title)
 		sections[i].Collapsed = r.Verdict != MeridianFailed
@@ -185,7 +186,7 @@ func (r *Report) outputLane(width time.Duration) report.Lane {
 	const shown = 3
 	var slots [timelineSlots][]string
 	for _, l := range r.output.lines() {
-		n := min(max(l.at.Sub(r.zero)/width, 0), timelineSlots-1)
+		n := min(max(l.at.Sub(r.firstRequestAt)/width, 0), timelineSlots-1)
 		slots[n] = append(slots[n], l.text)
 	}
 	lane := report.Lane{Name: "output"}
@@ -254,7 +255,7 @@ func (r *Report) outputText() string {
 			b.WriteString(l.text + "\n")
 			continue
 		}
-		at := l.at.Sub(r.zero).Seconds()
+		at := l.at.Sub(r.firstRequestAt).Seconds()
 		for len(faults) > 0 && faults[0].Begin <= at {
 			fmt.Fprintf(&b, "%8.2f s  [fault: %s]\n", faults[0].Begin, faults[0].Fault)
 			faults = faults[1:]

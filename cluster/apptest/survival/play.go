@@ -12,26 +12,26 @@ import (
 
 // A player injects the faults of a schedule, and collects their results.
 type player struct {
-	zero time.Time // of the program's first request
+	firstRequestAt time.Time
 	// inject blocks until its fault is undone. The result is zero if ctx ends before the fault begins.
 	inject func(context.Context, chaos.Fault) injection
 
-	all       sync.WaitGroup
-	impairing sync.WaitGroup // the faults for which the next Region's turn waits
+	all         sync.WaitGroup
+	phaseFaults sync.WaitGroup // the faults for which the next Region's phase waits
 
 	mu           sync.Mutex
 	done         []injection
 	healthySince time.Time // when the latest of those faults ended
 }
 
-func (p *player) now() time.Duration { return time.Since(p.zero) }
+func (p *player) now() time.Duration { return time.Since(p.firstRequestAt) }
 
 // launch runs inject in the background, and returns a channel that is closed when it has returned. If inTurn is
-// set, the next Region's turn waits for it.
-func (p *player) launch(inTurn bool, inject func() injection) <-chan struct{} {
+// set, the next Region's phase waits for it.
+func (p *player) launch(inPhase bool, inject func() injection) <-chan struct{} {
 	ended := make(chan struct{})
-	if inTurn {
-		p.impairing.Add(1)
+	if inPhase {
+		p.phaseFaults.Add(1)
 	}
 	p.all.Go(func() {
 		defer close(ended)
@@ -41,13 +41,13 @@ func (p *player) launch(inTurn bool, inject func() injection) <-chan struct{} {
 		if result.Kind != "" {
 			p.done = append(p.done, result)
 		}
-		if !inTurn {
+		if !inPhase {
 			return
 		}
 		if !result.absorbed {
 			p.healthySince = time.Now()
 		}
-		p.impairing.Done()
+		p.phaseFaults.Done()
 	})
 	return ended
 }
@@ -55,22 +55,22 @@ func (p *player) launch(inTurn bool, inject func() injection) <-chan struct{} {
 // playOnTime injects each fault at its time plus shift. Canceling ctx ends the active faults and skips the rest.
 func (p *player) playOnTime(ctx context.Context, s chaos.Schedule, shift time.Duration) {
 	for _, f := range s {
-		sleepUntil(ctx, p.zero.Add(f.At+shift))
+		sleepUntil(ctx, p.firstRequestAt.Add(f.At+shift))
 		if ctx.Err() != nil {
 			return
 		}
-		const inTurn = false
-		p.launch(inTurn, func() injection { return p.inject(ctx, f) })
+		const inPhase = false
+		p.launch(inPhase, func() injection { return p.inject(ctx, f) })
 	}
 }
 
-// playTurns injects the faults of the Regions' turns, starting now. current is the Region that was impaired last.
+// playPhases injects the faults of the Regions' phases, starting now. current is the Region that was impaired last.
 // The first required faults always run, and the others only if they begin within length.
 //
 // A fault can deviate from its schedule: a busy machine is slow to restart a node, and a held outage depends on the
 // program. Later faults move accordingly, so that outages never overlap, and so that a Region has really been
 // healthy for the recovery time before another one is impaired.
-func (p *player) playTurns(ctx context.Context, s chaos.Schedule, current string, required int, length time.Duration) {
+func (p *player) playPhases(ctx context.Context, s chaos.Schedule, current string, required int, length time.Duration) {
 	shift := p.now()
 	deadline := shift + length
 	for i, f := range s {
@@ -79,12 +79,12 @@ func (p *player) playTurns(ctx context.Context, s chaos.Schedule, current string
 		}
 		region := impaired(f)
 		if region != "" && region != current {
-			p.impairing.Wait()
-			sleepUntil(ctx, p.healthySince.Add(recovery))
+			p.phaseFaults.Wait()
+			sleepUntil(ctx, p.healthySince.Add(recoveryTime))
 			current = region
 			shift = max(shift, p.now()-f.At)
 		}
-		sleepUntil(ctx, p.zero.Add(f.At+shift))
+		sleepUntil(ctx, p.firstRequestAt.Add(f.At+shift))
 		if ctx.Err() != nil {
 			return
 		}

@@ -60,45 +60,46 @@ type Report struct {
 	// WantedRegion is set if a test has expected the seeded keys in that Region, and they were in another.
 	WantedRegion string `json:"-"`
 
-	outsiders string   // names the tests that have started a server of their own, if any
-	failure   failure  // even if the run is inconclusive
-	stopped   bool     // the service was still running when it was told to stop
-	verbose   bool     // the text lists every fault
-	retried   int      // the failed requests that were retried in the same Region
-	survive   []string // the Regions in --survive-outage
-	planned   chaos.Schedule
-	shape     chaos.Shape
-	marked    []checkreport.Fault // the faults in the gateway's recording, on its clock
-	// left has the Regions to which the program has not returned, and whether it kept sending requests meanwhile.
-	left  map[string]bool
-	trace *trace
-	zero  time.Time     // of the first request
-	end   time.Duration // of the program
+	unattachedTests string  // names the tests that have started a server of their own, if any
+	failure         failure // even if the run is inconclusive
+	serviceStopped  bool    // the service was still running when it was told to stop
+	verbose         bool    // the text lists every fault
+	retried         int     // the failed requests that were retried in the same Region
+	surviveRegions  []string
+	planned         chaos.Schedule
+	shape           chaos.Shape
+	recordedFaults  []checkreport.Fault // the faults in the gateway's recording, on its clock
+	// leftRegions has the Regions to which the program has not returned, and whether it kept sending requests
+	// meanwhile.
+	leftRegions    map[string]bool
+	trace          *trace
+	firstRequestAt time.Time
+	end            time.Duration // of the program
 
 	output, loadOutput, checkOutput transcript
 }
 
 func newReport(o *Options) *Report {
 	return &Report{
-		Command:  shellquote.Script(o.Command...),
-		Version:  o.Version,
-		Date:     time.Now().UTC().Truncate(time.Second),
-		Seed:     o.Seed,
-		For:      o.For.String(),
-		Faults:   []Impact{},
-		Mistakes: []Mistake{},
-		trace:    newTrace(nil),
-		verbose:  o.Verbose,
-		survive:  o.SurviveOutage,
-		left:     map[string]bool{},
+		Command:        shellquote.Script(o.Command...),
+		Version:        o.Version,
+		Date:           time.Now().UTC().Truncate(time.Second),
+		Seed:           o.Seed,
+		For:            o.For.String(),
+		Faults:         []Impact{},
+		Mistakes:       []Mistake{},
+		trace:          newTrace(nil),
+		verbose:        o.Verbose,
+		surviveRegions: o.SurviveOutage,
+		leftRegions:    map[string]bool{},
 	}
 }
 
 // observe analyzes a program that has ended. The tracker must not be polled afterwards.
 func (r *Report) observe(t *tracker, faults []injection, ended time.Time) {
 	if len(t.requests) > 0 {
-		r.zero, r.Missed = t.zero, t.missed
-		r.analyze(t.requests, faults, ended.Sub(t.zero))
+		r.firstRequestAt, r.Missed = t.firstRequestAt, t.missed
+		r.analyze(t.requests, faults, ended.Sub(t.firstRequestAt))
 	}
 }
 
@@ -150,7 +151,7 @@ func (r *Report) facts() (facts report.Facts) {
 	}
 	add("Output", r.Excerpt)
 	switch {
-	case !r.stopped:
+	case !r.serviceStopped:
 		add("Command", r.Exit.String())
 	case r.Exit.Code < 0: // the signal has ended it
 		add("Service", "ran until SIGTERM")
@@ -166,9 +167,9 @@ func (r *Report) facts() (facts report.Facts) {
 	add("In place", r.InPlace)
 	facts = append(facts, r.coverageFacts()...)
 	facts = append(facts, r.keyFault()...)
-	if len(r.survive) > 0 {
+	if len(r.surviveRegions) > 0 {
 		add("Next", "these outages can miss the start-up and rare calls; to test each call, use\n"+
-			"meridian explore --survive-outage "+strings.Join(r.survive, ",")+" --only outage,hang")
+			"meridian explore --survive-outage "+strings.Join(r.surviveRegions, ",")+" --only outage,hang")
 	}
 	add("Meridian", r.checkersText())
 	if r.Shrunk != nil && len(r.Shrunk.Faults) > 0 {

@@ -143,7 +143,7 @@ func TestRerunsCanFailAsTheGeneratedFaultsDid(t *testing.T) {
 	run.requests += ";" + repeat(6, 20, "%d.5 west ok") // another client keeps the outage short
 	o := run.report(t).forReruns(run.options)
 	const want = "--for 23s --hang-limit 15s"
-	if got := strings.Join(o.Flags, " "); got != want || o.For != 23*time.Second || o.MinLength != runDuration+aftermath {
+	if got := strings.Join(o.Flags, " "); got != want || o.For != 23*time.Second || o.MinLength != runDuration+runAfterFaults {
 		t.Errorf("got %q and %v, want %q", got, o.For, want)
 	}
 }
@@ -174,7 +174,7 @@ func TestLanes(t *testing.T) {
 func TestHTML(t *testing.T) {
 	run := failedRun()
 	run.change = func(r *Report) {
-		r.zero = time.Now().Add(-2 * time.Second)
+		r.firstRequestAt = time.Now().Add(-2 * time.Second)
 		r.Reproduce, r.Schedule = "the command", "the schedule"
 		r.Load, r.Check = &command.Exit{Output: "the load's output"}, &command.Exit{Output: "the check's output"}
 		r.Shrunk = &Shrunk{Faults: []string{"one line"}, Runs: 2, Problem: "time ran out"}
@@ -256,7 +256,7 @@ func TestTextOfEachOutcome(t *testing.T) {
 	for want, run := range map[string]testRun{
 		"Cause       no fault stands out":                   {exit: 1},
 		"Met         outage of us-east-1 (errors)\n":        {exit: 1},
-		"Service     exited with code 0 after SIGTERM":      {change: func(r *Report) { r.stopped = true }},
+		"Service     exited with code 0 after SIGTERM":      {change: func(r *Report) { r.serviceStopped = true }},
 		"; 7 more were not observed\n":                      {change: func(r *Report) { r.Missed = 7 }},
 		"the fault failed: full\n":                          {change: func(r *Report) { r.Faults[0].Error = "full" }},
 		"Decrypt moved to eu-west-1 in 0.51 s; at most":     {},
@@ -347,7 +347,7 @@ func TestTranscriptLines(t *testing.T) {
 	}
 }
 
-func TestShrinkSaysWhyItStopped(t *testing.T) {
+func TestShrinkReportsWhyItStopped(t *testing.T) {
 	for want, rerun := range map[string]func(chaos.Schedule) (*Report, error){
 		"2 faults after 4 reruns, but the failure did not recur":  func(chaos.Schedule) (*Report, error) { return &Report{}, nil },
 		"after 1 rerun, but a rerun could not be completed: full": func(chaos.Schedule) (*Report, error) { return nil, errors.New("full") },

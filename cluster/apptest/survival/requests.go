@@ -78,22 +78,22 @@ func outcomeOf(c rules.Call) outcome {
 	} else if o.err == "" && c.Status != http.StatusOK {
 		o.err = http.StatusText(c.Status)
 	}
-	madeUp := c.Injected == rules.Error || c.Injected == rules.Outage
-	if o.err == kmsapi.DryRunOperationException && !madeUp { // the request would have succeeded
+	injected := c.Injected == rules.Error || c.Injected == rules.Outage
+	if o.err == kmsapi.DryRunOperationException && !injected { // the request would have succeeded
 		o.err = ""
 	}
 	throttled := o.err == kmsapi.ThrottlingException
 	o.retryable = throttled || c.Status == 0 || c.Status >= http.StatusInternalServerError
-	o.unavailable = madeUp || o.retryable
+	o.unavailable = injected || o.retryable
 	return o
 }
 
 // A tracker collects the program's requests from the gateway's request log.
 type tracker struct {
-	calls func(context.Context, rules.Filter) (controlapi.Calls, error)
-	began chan struct{} // closed at the first request
-	zero  time.Time     // arrival of the first request; valid once began is closed
-	home  string        // Region of the first request; likewise
+	calls          func(context.Context, rules.Filter) (controlapi.Calls, error)
+	began          chan struct{} // closed at the first request
+	firstRequestAt time.Time     // valid once began is closed
+	firstRegion    string        // likewise
 
 	mu          sync.Mutex
 	last        uint64          // sequence number in the log
@@ -102,7 +102,7 @@ type tracker struct {
 	waiting     map[uint64]int  // by sequence number, the indexes of the requests that are still held
 	missed      uint64          // requests that the log had dropped, or that exceed maxRequests
 	unavailable map[string]bool // the operations that have not succeeded since a Region was unavailable for them
-	work        map[string]int  // by Region; see presence
+	maxWorkRank map[string]int  // by Region; see presence
 	away        map[string]bool // likewise
 	chosen      map[string]bool // the Regions that the program has used other than in a failover
 	outcomes    map[outcome]*outcome
@@ -117,7 +117,7 @@ func newTracker(calls func(context.Context, rules.Filter) (controlapi.Calls, err
 		last:        after,
 		waiting:     map[uint64]int{},
 		unavailable: map[string]bool{},
-		work:        map[string]int{},
+		maxWorkRank: map[string]int{},
 		away:        map[string]bool{},
 		chosen:      map[string]bool{},
 		outcomes:    map[outcome]*outcome{},
@@ -157,7 +157,7 @@ func (t *tracker) poll(ctx context.Context) error {
 		r := &t.requests[i]
 		_, r.waiting = slices.BinarySearch(log.Held, seq)
 		if r.waiting {
-			r.end = max(r.end, now.Sub(t.zero))
+			r.end = max(r.end, now.Sub(t.firstRequestAt))
 		} else {
 			delete(t.waiting, seq)
 		}
@@ -174,7 +174,7 @@ func (t *tracker) add(c rules.Call, held bool) {
 		return
 	}
 	if t.requests == nil {
-		t.zero, t.home = c.Time, c.Region
+		t.firstRequestAt, t.firstRegion = c.Time, c.Region
 		close(t.began)
 	}
 	// Equal outcomes share one value, which keeps each request small.
@@ -185,7 +185,7 @@ func (t *tracker) add(c rules.Call, held bool) {
 	if o.operation != rules.STS { // the log has none of its successes
 		t.notePresence(o)
 	}
-	r := request{start: max(c.Time.Sub(t.zero), 0), outcome: t.outcomes[o], held: held}
+	r := request{start: max(c.Time.Sub(t.firstRequestAt), 0), outcome: t.outcomes[o], held: held}
 	r.end = r.start + time.Duration(c.LatencyMs*float64(time.Millisecond))
 	if c.InvocationID != "" { // an SDK sends the same ID with all retries of a call; a hash of it is smaller
 		r.invocation = maphash.String(t.seed, c.InvocationID)
@@ -206,8 +206,8 @@ func (t *tracker) notePresence(o outcome) {
 	if len(t.away) == 0 {
 		t.chosen[o.region] = true
 	}
-	t.work[o.region] = max(t.work[o.region], substance(o.operation))
-	if substance(o.operation) == t.work[o.region] {
+	t.maxWorkRank[o.region] = max(t.maxWorkRank[o.region], workRank(o.operation))
+	if workRank(o.operation) == t.maxWorkRank[o.region] {
 		delete(t.away, o.region)
 		if o.unavailable {
 			t.away[o.region] = true
@@ -226,21 +226,21 @@ func (t *tracker) count() int {
 func (t *tracker) since(n int) (_ []request, now time.Duration) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return slices.Clone(t.requests[n:]), t.polled.Sub(t.zero)
+	return slices.Clone(t.requests[n:]), t.polled.Sub(t.firstRequestAt)
 }
 
 // A presence describes how the program uses a Region.
 type presence struct {
-	work     int  // the greatest [substance] of its requests there; lesser ones may be probes
-	away     bool // the Region was unavailable for the latest such request
-	expected bool // it is likely to send requests there now
+	maxWorkRank int  // of its requests there; those of a lower [workRank] may be probes
+	away        bool // the Region was unavailable for the latest such request
+	expected    bool // it is likely to send requests there now
 }
 
 func (t *tracker) presenceIn(region string) presence {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	p := presence{work: t.work[region], away: t.away[region]}
-	inFailover := p.work > 0 && len(t.away) > 0
+	p := presence{maxWorkRank: t.maxWorkRank[region], away: t.away[region]}
+	inFailover := p.maxWorkRank > 0 && len(t.away) > 0
 	p.expected = !p.away && (t.chosen[region] || inFailover)
 	return p
 }

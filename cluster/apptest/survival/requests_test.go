@@ -55,13 +55,13 @@ func TestTracker(t *testing.T) {
 		if tr.count() != 5 {
 			t.Errorf("number of requests = %v, want 5", tr.count())
 		}
-		if tr.home != west {
-			t.Errorf("home Region = %q, want %q", tr.home, west)
+		if tr.firstRegion != west {
+			t.Errorf("home Region = %q, want %q", tr.firstRegion, west)
 		}
 		if !tr.presenceIn(west).away {
 			t.Errorf("the program counts as present in %s, want it away", west)
 		}
-		if got := tr.presenceIn(south).work; got != 0 {
+		if got := tr.presenceIn(south).maxWorkRank; got != 0 {
 			t.Errorf("work in an unused Region = %v, want 0", got)
 		}
 	})
@@ -98,8 +98,8 @@ func TestTrackerConvertsTheLog(t *testing.T) {
 	if r.end != 5*time.Second {
 		t.Fatalf("end of the run = %v, want %v", r.end, 5*time.Second)
 	}
-	if !r.zero.Equal(now) {
-		t.Fatalf("start of the run = %v, want %v", r.zero, now)
+	if !r.firstRequestAt.Equal(now) {
+		t.Fatalf("start of the run = %v, want %v", r.firstRequestAt, now)
 	}
 	first, slow, retry := r.trace.requests[0], r.trace.requests[1], r.trace.requests[2]
 	if slow.key != "k" {
@@ -122,7 +122,7 @@ func TestTrackerConvertsTheLog(t *testing.T) {
 	}
 }
 
-func TestOnlyAFairOpeningEndsEarly(t *testing.T) {
+func TestOnlyASurvivableInitialFaultEndsEarly(t *testing.T) {
 	for attempts, want := range map[string]time.Duration{"fair": time.Second, "all": 9 * time.Second} {
 		synctest.Test(t, func(t *testing.T) {
 			var log rules.Log
@@ -130,7 +130,7 @@ func TestOnlyAFairOpeningEndsEarly(t *testing.T) {
 			log.Append(decryptIn(east), rules.Response{Status: 500, Injected: rules.Error}, time.Now())
 			time.AfterFunc(time.Second, func() { log.Append(decryptIn(east), succeeded, time.Now()) })
 			<-tr.began
-			result := awaitOpening(t.Context(), schedule(t, "0s error us-east-1 count 1 for 9s attempts "+attempts)[0], tr)
+			result := awaitInitial(t.Context(), schedule(t, "0s error us-east-1 count 1 for 9s attempts "+attempts)[0], tr)
 			if (result.end-want).Abs() > 3*pollInterval || result.undoing != result.end || !result.absorbed {
 				t.Errorf("attempts %s: got %+v, want an end at %v", attempts, result, want)
 			}

@@ -100,7 +100,7 @@ func Run(ctx context.Context, o Options) (*Report, error) {
 	r, err := runOnce(ctx, o)
 	if err == nil && ctx.Err() == nil && r.leftBeforeOutage(&o) {
 		o.Note("the command left its Region before any outage, so running it again without faults at its start")
-		o.withoutOpening = true
+		o.withoutInitial = true
 		r, err = runOnce(ctx, o)
 	}
 	if err != nil {
@@ -162,7 +162,7 @@ func runOnce(ctx context.Context, o Options) (_ *Report, err error) {
 	if ctx.Err() != nil {
 		r.report.Problem = interrupted
 	}
-	r.report.outsiders = r.broker.Problem()
+	r.report.unattachedTests = r.broker.Problem()
 	r.report.WantedRegion = r.broker.WantedRegion()
 	r.inPlace.Excuse(r.report.Checkers)
 	r.report.conclude(&o)
@@ -334,7 +334,7 @@ func (r *run) checkRecording(ctx context.Context) string {
 		r.report.Checkers = append(r.report.Checkers, clients.Verdict{Judge: "recording", Undecided: err.Error()})
 		return ""
 	}
-	r.report.marked = checkreport.NewRequests(h).Faults()
+	r.report.recordedFaults = checkreport.NewRequests(h).Faults()
 	r.report.Checkers = clients.Join(clients.All(h, clients.Options{Search: checkerTimeout}), r.report.Checkers...)
 	return r.recordingFile()
 }

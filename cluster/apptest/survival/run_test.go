@@ -228,7 +228,7 @@ func TestRunStopsAServiceAfterItsLastFault(t *testing.T) {
 	f.Schedule = schedule(t, "0s error us-east-1 count 1 for 1s;0s latency us-east-1 by 1ms for 1s")
 	r := f.run(t.Context(), t, ProgramFailed,
 		"sending SIGTERM", "ran until SIGTERM", "2 of 2 ran", "the check exited with code 1", "lost an order")
-	if r.Failed == 0 || r.end < aftermath {
+	if r.Failed == 0 || r.end < runAfterFaults {
 		t.Errorf("%d requests failed in %v", r.Failed, r.end)
 	}
 }
@@ -236,14 +236,14 @@ func TestRunStopsAServiceAfterItsLastFault(t *testing.T) {
 func TestRunKeepsAServiceForItsLeastLength(t *testing.T) {
 	sizetest.Slow(t)
 	f := newFixture(t, os.Args[0], forever)
-	f.MinLength, f.Service, f.Check = 2*aftermath, true, "true"
+	f.MinLength, f.Service, f.Check = 2*runAfterFaults, true, "true"
 	f.Schedule = schedule(t, "0s error us-east-1 count 1 for 100ms")
 	if r := f.run(t.Context(), t, Passed, "It gave up 1 call,"); r.end < f.MinLength {
 		t.Errorf("the service was stopped after %v", r.end)
 	}
 }
 
-func TestRunJudgesTheLoad(t *testing.T) {
+func TestRunChecksTheLoad(t *testing.T) {
 	f := newFixture(t, os.Args[0], listener)
 	f.Service, f.Load = true, "exec '"+os.Args[0]+"' "+fragile
 	f.run(t.Context(), t, ProgramFailed, "Load        exited with code 1", "ThrottlingException: ", "ran until SIGTERM")

@@ -49,7 +49,7 @@ func (r *Report) shrink(o *Options, rerun func(chaos.Schedule) (*Report, error))
 // forReruns returns the options under which the faults of r, given as a schedule, can fail the program as they
 // did in r. It may lengthen the deciding fault.
 func (r *Report) forReruns(o Options) Options {
-	o.MinLength = max(o.MinLength, r.end+aftermath) // a service must get as far, even without faults
+	o.MinLength = max(o.MinLength, r.end+runAfterFaults) // a service must get as far, even without faults
 	if o.Schedule != nil {
 		return o
 	}

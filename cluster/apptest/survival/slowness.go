@@ -24,7 +24,7 @@ func (r *Report) stall(q *request) (s span, ok bool) {
 	s = whole
 	for n := 0; n < len(r.Faults) && s.length() >= minStall; n++ {
 		f := r.Faults[n].fault
-		keepsQuorum := r.shape.Nodes >= 3 && !isOutage(f.Fault) && slices.Contains(fairKinds, f.Kind)
+		keepsQuorum := r.shape.Nodes >= 3 && !isOutage(f.Fault) && slices.Contains(survivableKinds, f.Kind)
 		switch {
 		case f.span().overlap(whole) < 0 || impaired(f.Fault) != q.region || isTransient(f.Fault):
 		case f.Kind == chaos.Latency:

@@ -81,7 +81,8 @@ func (r *Report) conclude(o *Options) {
 	switch r.Verdict {
 	case MeridianFailed:
 		v := r.Checkers[violated]
-		r.Summary = fmt.Sprintf("Meridian failed, not your program: its checker %q found that %s", v.Judge, v.Violation)
+		r.Summary = fmt.Sprintf("Meridian failed, not your program: its checker %q found that %s",
+			v.Judge, v.Violation)
 	case Inconclusive:
 		r.Summary = "Inconclusive: " + r.Problem
 	case ProgramFailed:
@@ -153,7 +154,7 @@ func (r *Report) programFailure(o *Options) failure {
 func (r *Report) neverSucceeded() failure {
 	work := 0
 	for _, q := range r.trace.requests {
-		work = max(work, substance(q.operation))
+		work = max(work, workRank(q.operation))
 	}
 	counts := map[string]int{} // by error
 	var commonest request
@@ -161,7 +162,7 @@ func (r *Report) neverSucceeded() failure {
 		metFault := q.cause != nil && q.failed && (q.unavailable || q.continues)
 		cutOff := q.err == noResponse && r.precedesExit(&q)
 		alreadyDone := q.err == kmsapi.AlreadyExistsException // as in an idempotent start-up
-		if metFault || cutOff || alreadyDone || substance(q.operation) < work {
+		if metFault || cutOff || alreadyDone || workRank(q.operation) < work {
 			continue
 		}
 		if q.err == "" {
@@ -228,7 +229,7 @@ func (r *Report) waitFailure(o *Options) failure {
 func (r *Report) failoverFailure(o *Options) failure {
 	for n := range r.Faults {
 		i := &r.Faults[n]
-		if !o.mustSurvive(i) || r.end <= i.fault.undoing || r.didWithout(o, impaired(i.fault.Fault)) {
+		if !o.mustSurvive(i) || r.end <= i.fault.undoing || r.workedWithout(o, impaired(i.fault.Fault)) {
 			continue
 		}
 		for _, name := range slices.Sorted(maps.Keys(i.operations)) {
@@ -256,9 +257,9 @@ func (r *Report) outlasted(region string) bool {
 	})
 }
 
-// didWithout reports whether the program has done its work while a Region was down, without a failover. Its requests
+// workedWithout reports whether the program has done its work while a Region was down, without a failover. Its requests
 // and its exit code cannot show that: those of a cache are the same as those of a worker that backs off.
-func (r *Report) didWithout(o *Options, region string) bool {
+func (r *Report) workedWithout(o *Options, region string) bool {
 	return r.outlasted(region) && o.verifiesWork()
 }
 
@@ -293,7 +294,7 @@ func (o *Options) mustSurvive(i *Impact) bool {
 
 func (r *Report) badExit(o *Options) string {
 	switch {
-	case o.Service && !r.stopped:
+	case o.Service && !r.serviceStopped:
 		return fmt.Sprintf("the service %s before it was told to stop", r.Exit)
 	case !o.Service && !r.Exit.OK():
 		return "the command " + r.Exit.String()
@@ -360,8 +361,8 @@ func (r *Report) problem(o *Options) string {
 	overlapped := slices.ContainsFunc(r.Faults, func(i Impact) bool { return i.Requests > 0 })
 	broken := slices.IndexFunc(r.Faults, func(i Impact) bool { return i.Error != "" })
 	switch q := r.failure.stalled; {
-	case r.outsiders != "" && (!failed || r.failure.deciding == nil):
-		return r.outsiders
+	case r.unattachedTests != "" && (!failed || r.failure.deciding == nil):
+		return r.unattachedTests
 	case r.Requests == 0 && r.failure.reason == exitCode && !r.Exit.TimedOut:
 		return "there was no KMS request, and " + r.failure.text + "; an old SDK may have called AWS instead"
 	case r.Requests == 0 && o.KeysIgnored:
@@ -388,7 +389,7 @@ func (r *Report) problem(o *Options) string {
 	case o.MaxOutage > 0 && r.Missed > 0:
 		return fmt.Sprintf("%d requests were not observed, so --max-outage cannot be judged; send fewer", r.Missed)
 	}
-	return cmp.Or(r.untestedRegion(o), r.unprovedFailover(o), r.abandonedWork(o), r.harmless(o))
+	return cmp.Or(r.untestedRegion(o), r.unprovedFailover(o), r.abandonedWork(o), r.tooMildProblem(o))
 }
 
 // untestedRegion complains of a Region in --survive-outage during whose outages the program sent no request.
@@ -398,7 +399,7 @@ func (r *Report) untestedRegion(o *Options) string {
 			f := i.fault
 			return isOutage(f.Fault) && impaired(f.Fault) == region && len(r.trace.during(f.span())) > 0
 		})
-		if !tested && !r.left[region] { // a program that has left the Region works without it
+		if !tested && !r.leftRegions[region] { // a program that has left the Region works without it
 			return fmt.Sprintf("the command sent no request during an outage of %s; "+
 				"let it send requests more often and for longer, or add that outage to the schedule", region)
 		}
@@ -413,7 +414,7 @@ func (r *Report) unprovedFailover(o *Options) string {
 	for n := range r.Faults {
 		if i := &r.Faults[n]; o.mustSurvive(i) && i.Met {
 			region := impaired(i.fault.Fault)
-			survived[region] = survived[region] || r.trace.workedElsewhere(i) || r.didWithout(o, region)
+			survived[region] = survived[region] || r.trace.workedElsewhere(i) || r.workedWithout(o, region)
 		}
 	}
 	if len(o.SurviveOutage) > 0 && len(survived) == 0 {
@@ -434,16 +435,16 @@ func (r *Report) unprovedFailover(o *Options) string {
 }
 
 // leftBeforeOutage reports whether the run is inconclusive, and no outage was met because the program had left its
-// Region for good, as after an opening fault.
+// Region for good, as after an initial fault.
 func (r *Report) leftBeforeOutage(o *Options) bool {
-	left := slices.ContainsFunc(o.SurviveOutage, func(region string) bool { return r.left[region] })
+	left := slices.ContainsFunc(o.SurviveOutage, func(region string) bool { return r.leftRegions[region] })
 	met := slices.ContainsFunc(r.Faults, func(i Impact) bool { return o.mustSurvive(&i) && i.Met })
 	return r.Verdict == Inconclusive && left && !met
 }
 
-// harmless complains of a run that even a client without retries would have passed, unless the user asked for
+// tooMildProblem complains of a run that even a client without retries would have passed, unless the user asked for
 // just that.
-func (r *Report) harmless(o *Options) string {
+func (r *Report) tooMildProblem(o *Options) string {
 	canFail := func(f chaos.Fault) bool { return isTransient(f) || isOutage(f) || isPartialOutage(f) }
 	ran := map[string]bool{}
 	for _, i := range r.Faults {

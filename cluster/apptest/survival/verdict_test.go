@@ -255,7 +255,7 @@ func TestVerdict(t *testing.T) {
 		{ProgramFailed, "Decrypt went 0.51 s", testRun{options: maxOutage(500 * time.Millisecond)}},
 		{Passed, "passed", testRun{options: maxOutage(510 * time.Millisecond)}},
 		{ProgramFailed, "before it was told", testRun{options: service}},
-		{Passed, "passed", testRun{options: service, exit: 1, change: func(r *Report) { r.stopped = true }}},
+		{Passed, "passed", testRun{options: service, exit: 1, change: func(r *Report) { r.serviceStopped = true }}},
 
 		{Passed, "but has no timeout within 15s", testRun{faults: eastSilent, requests: waits, generated: true}},
 		{Passed, "passed", testRun{faults: eastSilent, requests: waits, options: maxOutage(time.Minute)}},
@@ -301,7 +301,7 @@ func TestVerdict(t *testing.T) {
 		{Inconclusive, "no request met an outage of eu-west-1", testRun{
 			faults: eastFails + ";20s outage eu-west-1 for 2s", requests: failsOver + ";21 east ok", options: survive(west),
 		}},
-		{Inconclusive, "test_a started", testRun{change: func(r *Report) { r.outsiders = "test_a started a server" }}},
+		{Inconclusive, "test_a started", testRun{change: func(r *Report) { r.unattachedTests = "test_a started a server" }}},
 		{Inconclusive, "failed: full", testRun{change: func(r *Report) { r.Faults[0].Error = "full" }}},
 		{Inconclusive, "5 requests were not observed", testRun{
 			options: maxOutage(time.Millisecond), change: func(r *Report) { r.Missed = 5 },

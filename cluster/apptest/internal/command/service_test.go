@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-func TestServiceIsJudgedByItsLoadAndByRunning(t *testing.T) {
+func TestServiceIsCheckedByItsLoadAndByRunning(t *testing.T) {
 	const forever = "exec sleep 3600"
 	for _, c := range []struct {
 		service, load string

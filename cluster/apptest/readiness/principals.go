@@ -53,15 +53,15 @@ func (p principal) overlaps(other principal) bool {
 	return compatible(p.account, other.account) && compatible(p.name, other.name)
 }
 
-// An audience is a union of principals, such as the callers whom a fix can affect.
-type audience []principal
+// A principalSet is a union of principals, such as the callers whom a fix can affect.
+type principalSet []principal
 
-var everyone = audience{{}}
+var everyone = principalSet{{}}
 
-func (a audience) overlaps(p principal) bool { return slices.ContainsFunc(a, p.overlaps) }
+func (a principalSet) overlaps(p principal) bool { return slices.ContainsFunc(a, p.overlaps) }
 
-// audienceOf returns the callers to whom a statement of a key policy can apply.
-func audienceOf(s policy.Statement) (a audience) {
+// principalSetOf returns the callers to whom a statement of a key policy can apply.
+func principalSetOf(s policy.Statement) (a principalSet) {
 	for _, p := range s.Principals {
 		a = append(a, parsePrincipal(p.Name))
 	}
@@ -74,7 +74,7 @@ func audienceOf(s policy.Statement) (a audience) {
 		if !namesAccounts || c.Operator != "StringEquals" || hasVariable(c.Values) {
 			continue
 		}
-		accounts := audience{{account: services}} // a service can act for an account
+		accounts := principalSet{{account: services}} // a service can act for an account
 		for _, id := range c.Values {
 			accounts = append(accounts, principal{account: id})
 		}
@@ -84,10 +84,10 @@ func audienceOf(s policy.Statement) (a audience) {
 }
 
 // statementsFor returns the statements of the key policy that can apply to one of the callers.
-func (k *regionalKey) statementsFor(callers audience) (list []policy.Statement) {
+func (k *regionalKey) statementsFor(callers principalSet) (list []policy.Statement) {
 	doc, _ := policy.Parse(k.Policy)
 	for _, s := range cmp.Or(doc, new(policy.Document)).Statements {
-		if slices.ContainsFunc(audienceOf(s), callers.overlaps) {
+		if slices.ContainsFunc(principalSetOf(s), callers.overlaps) {
 			list = append(list, s)
 		}
 	}
@@ -95,10 +95,10 @@ func (k *regionalKey) statementsFor(callers audience) (list []policy.Statement) 
 }
 
 // admitted returns the callers whom a key's policy, its grants or AWS RAM can allow.
-func (c *check) admitted(k *regionalKey) (a audience) {
+func (c *check) admitted(k *regionalKey) (a principalSet) {
 	for _, s := range k.statementsFor(everyone) {
 		if !s.Deny {
-			a = append(a, audienceOf(s)...)
+			a = append(a, principalSetOf(s)...)
 		}
 	}
 	for _, g := range k.GrantList {
@@ -115,7 +115,7 @@ func (c *check) admitted(k *regionalKey) (a audience) {
 // An iamPolicy is the part of an [identity.Attachment] that concerns KMS.
 type iamPolicy struct {
 	statements    []policy.Statement
-	governs       audience
+	governs       principalSet
 	limit, shared bool
 }
 
@@ -134,7 +134,7 @@ func newIAMPolicy(a identity.Attachment) iamPolicy {
 }
 
 // iamStatementsFor returns the statements of the IAM policies of those callers that can get access to key.
-func (c *check) iamStatementsFor(callers audience, key arn.Key) (list []policy.Statement) {
+func (c *check) iamStatementsFor(callers principalSet, key arn.Key) (list []policy.Statement) {
 	allowedByIAM := map[principal]bool{}
 	for _, p := range c.iam {
 		allows := func(s policy.Statement) bool { return !s.Deny && mayApply(s, key) }
@@ -188,7 +188,7 @@ func (c *check) testsInTarget(u *Use, key string) []policy.Condition {
 	if _, tested := c.classes.Class(key, ""); !tested || replica == nil {
 		return nil
 	}
-	caller := audience{parsePrincipal(u.request.Principal)}
+	caller := principalSet{parsePrincipal(u.request.Principal)}
 	statements := slices.Concat(replica.statementsFor(caller), c.iamStatementsFor(caller, replica.key))
 	statements = slices.DeleteFunc(statements, func(s policy.Statement) bool {
 		return !mayApply(s, replica.key) || !covers(s, u.request.Permission)

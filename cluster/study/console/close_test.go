@@ -28,8 +28,8 @@ func (k *startRecorder) EndNode(context.Context, string, bool) error { return ni
 // playFaults returns a console whose lesson has injected a partition, killed a node, and waits for the viewer.
 func playFaults(t *testing.T) (*console, *client.Client, *startRecorder) {
 	_, cluster := newConsole(t)
-	keeper := new(startRecorder)
-	program := process.Program{Keeper: keeper, Network: memnet.New().Host()}
+	runner := new(startRecorder)
+	program := process.Program{Keeper: runner, Network: memnet.New().Host()}
 	c := New(t.Context(), cluster.Dir, program).(*console)
 	s, err := scenario.Parse("faults", "title Faults\nregions us-east-1 eu-west-1\npartition us-east-1 eu-west-1\nkill us-east-1/1\nheal\n")
 	if err != nil {
@@ -39,7 +39,7 @@ func playFaults(t *testing.T) (*console, *client.Client, *startRecorder) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	backend := func() (world.World, error) { return lc.(*liveCluster).World, nil } // Stage needs running nodes
+	backend := func() (world.World, error) { return lc.(*liveCluster).Backend, nil } // OpenBackend needs running nodes
 	if err := c.page.Lessons.Play(c.ctx, s, backend); err != nil {
 		t.Fatal(err)
 	}
@@ -48,20 +48,20 @@ func playFaults(t *testing.T) (*console, *client.Client, *startRecorder) {
 	if faults, err := cluster.Faults(); err != nil || len(faults) != 1 || len(c.page.Lessons.State().Steps) != 2 {
 		t.Fatalf("faults %v, %v in lesson %+v", faults, err, c.page.Lessons.State())
 	}
-	return c, cluster, keeper
+	return c, cluster, runner
 }
 
 func TestCloseEndsLessonWithoutStartingNodes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, cluster, keeper := playFaults(t)
+		c, cluster, runner := playFaults(t)
 		if err := c.Close(); err != nil {
 			t.Fatal(err)
 		}
 		if faults, err := cluster.Faults(); err != nil || len(faults) > 0 {
 			t.Errorf("active faults: %v, %v", faults, err)
 		}
-		if len(keeper.started) > 0 {
-			t.Errorf("started %v during shutdown", keeper.started)
+		if len(runner.started) > 0 {
+			t.Errorf("started %v during shutdown", runner.started)
 		}
 		if w := serve(c, request("POST", host, Path+"act", partitionAction, Header, "1")); w.Code != http.StatusConflict {
 			t.Errorf("action after Close: %d %s", w.Code, w.Body)
@@ -71,10 +71,10 @@ func TestCloseEndsLessonWithoutStartingNodes(t *testing.T) {
 
 func TestLeavingLessonStartsItsNodes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, _, keeper := playFaults(t)
+		c, _, runner := playFaults(t)
 		c.page.Lessons.Leave()
-		if want := []string{"us-east-1/1"}; !slices.Equal(keeper.started, want) {
-			t.Errorf("started %v, want %v", keeper.started, want)
+		if want := []string{"us-east-1/1"}; !slices.Equal(runner.started, want) {
+			t.Errorf("started %v, want %v", runner.started, want)
 		}
 	})
 }

@@ -37,9 +37,9 @@ const tryTimeout = 15 * time.Second
 // nodes can be added and removed.
 type liveCluster struct {
 	*client.Client
-	*live.World // backend for running scenarios
-	console     *console
-	cluster     *operate.Cluster
+	*live.Backend
+	console *console
+	cluster *operate.Cluster
 
 	mu       sync.Mutex
 	messages []string
@@ -59,7 +59,7 @@ func (c *console) open() (page.Cluster, error) {
 	// Fencing a Region is permanent and affects every key, so scenarios may do it only in an
 	// ephemeral cluster.
 	r.cluster = cl
-	r.Client, r.World = cl.Client(), live.Running(cl, cl.File.Ephemeral)
+	r.Client, r.Backend = cl.Client(), live.Running(cl, cl.File.Ephemeral)
 	r.SkipRestartsAfter(c.ctx.Done())
 	return r, nil
 }
@@ -110,7 +110,7 @@ func (lc *liveCluster) Call(ctx context.Context, c world.Call) (a world.Response
 	return a, err
 }
 
-func (lc *liveCluster) Said() []string { return lc.messages }
+func (lc *liveCluster) Progress() []string { return lc.messages }
 
 func (lc *liveCluster) Try(ctx context.Context, t *page.Try) (*page.Exchange, error) {
 	if _, err := lc.Region(t.Region); err != nil {
@@ -139,7 +139,7 @@ func (lc *liveCluster) Records(ctx context.Context, request string, show func(*a
 }
 
 func (lc *liveCluster) Offers() ([]lesson.Offer, error) {
-	offers, err := lesson.Offers(lessonBackend{World: lc.World, cluster: lc})
+	offers, err := lesson.Offers(lessonBackend{Backend: lc.Backend, cluster: lc})
 	if err != nil {
 		return nil, err
 	}
@@ -152,7 +152,7 @@ func (lc *liveCluster) Offers() ([]lesson.Offer, error) {
 	return offers, nil
 }
 
-func (lc *liveCluster) Stage(s *scenario.Scenario) (world.World, error) {
+func (lc *liveCluster) OpenBackend(s *scenario.Scenario) (world.World, error) {
 	ctx := lc.console.ctx
 	if err := lc.NeedDevelopmentKeys("A scenario"); err != nil {
 		return nil, err
@@ -166,8 +166,8 @@ func (lc *liveCluster) Stage(s *scenario.Scenario) (world.World, error) {
 		return nil, fmt.Errorf("switch slow motion off: %w", err)
 	}
 	lc.console.logs.beginLesson(ctx, lc.Client)
-	lc.console.lesson.Store(lc.World)
-	return lessonBackend{World: lc.World, cluster: lc, slowRegions: slow}, nil
+	lc.console.lesson.Store(lc.Backend)
+	return lessonBackend{Backend: lc.Backend, cluster: lc, slowRegions: slow}, nil
 }
 
 // checkStartOf returns an error if a node or a link is down that the scenario would wait for. Every scenario needs a
@@ -207,14 +207,14 @@ func (lc *liveCluster) checkStartOf(ctx context.Context, s *scenario.Scenario) e
 
 // lessonBackend runs the console's lessons. Its errors address a reader, who cannot pass flags to a scenario.
 type lessonBackend struct {
-	*live.World
+	*live.Backend
 	cluster     *liveCluster
 	slowRegions []string // those in which the lesson has switched slow motion off
 }
 
 // Close also switches slow motion back on.
 func (b lessonBackend) Close() error {
-	err := b.World.Close()
+	err := b.Backend.Close()
 	c := b.cluster.console
 	c.lesson.Store(nil)
 	return errors.Join(err, startSlowMotion(context.WithoutCancel(c.ctx), b.cluster.cluster, b.slowRegions))
@@ -230,11 +230,11 @@ func (b lessonBackend) Act(ctx context.Context, act world.Act, targets ...string
 	if act == world.Kill || act == world.Stop || act == world.Pause {
 		b.cluster.console.logs.rereadLogs(ctx, b.cluster.Client)
 	}
-	return b.World.Act(ctx, act, targets...)
+	return b.Backend.Act(ctx, act, targets...)
 }
 
-func (b lessonBackend) Can(f world.Feature) error {
-	err := b.World.Can(f)
+func (b lessonBackend) Supports(f world.Feature) error {
+	err := b.Backend.Supports(f)
 	switch {
 	case err == nil:
 		return nil
@@ -244,7 +244,7 @@ func (b lessonBackend) Can(f world.Feature) error {
 				"without a data directory: start one with",
 			Command: "meridian serve",
 		}
-	case f == world.Pauses:
+	case f == world.ProcessPauses:
 		return errkind.Fixable{
 			Text:    "only a node with its own process can be paused: start a cluster with",
 			Command: "meridian up",

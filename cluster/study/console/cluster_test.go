@@ -14,11 +14,11 @@ func TestFencingLessonAsksForServe(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	backend, err := lc.Stage(&scenario.Scenario{})
+	backend, err := lc.OpenBackend(&scenario.Scenario{})
 	if err != nil {
 		t.Fatal(err)
 	}
-	err = backend.Can(world.Fencing)
+	err = backend.Supports(world.Fencing)
 	if err == nil || !strings.Contains(err.Error(), "meridian serve") {
 		t.Errorf("fencing on a persistent cluster: error = %v, want one that names meridian serve", err)
 	}

@@ -34,7 +34,7 @@ type console struct {
 	logs    logWatcher
 	callers callerCache
 	faults  *faultlog.Log
-	lesson  atomic.Pointer[live.World] // the backend of the lesson that is playing, or nil
+	lesson  atomic.Pointer[live.Backend] // the backend of the lesson that is playing, or nil
 
 	startLag string // see storedLag; as of the gateway's start
 }

@@ -31,7 +31,7 @@ func (c *console) control(ctx context.Context, note func(string, ...any), method
 	return err
 }
 
-// The page's actions use the methods below. Scenarios use those of the embedded live.World, which
+// The page's actions use the methods below. Scenarios use those of the embedded live.Backend, which
 // remembers its faults so that it can remove them at the end.
 
 func (lc *liveCluster) Fault(ctx context.Context, f world.Fault) error {

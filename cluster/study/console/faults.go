@@ -134,16 +134,16 @@ func (r *historyTail) addFaults(
 		if len(affected) == 0 {
 			affected = regions
 		}
-		add := func(kind page.Kind, at time.Time, says string) {
+		add := func(kind page.Kind, at time.Time, sentence string) {
 			history.Add(page.HistoryEntry{
-				Time:   clock.Format(at),
-				Region: affected[0], // a line belongs to one Region
-				Key:    e.Key,
-				Kind:   kind,
-				What:   fmt.Sprint("fault ", e.Seq), // an ID that pairs the beginning with the end
-				Ends:   affected,                    // all Regions that the fault affects
-				Says:   says,
-				Record: e.Text,
+				Time:     clock.Format(at),
+				Region:   affected[0], // a line belongs to one Region
+				Key:      e.Key,
+				Kind:     kind,
+				OutageID: fmt.Sprint("fault ", e.Seq),
+				Ends:     affected, // all Regions that the fault affects
+				Sentence: sentence,
+				Record:   e.Text,
 			})
 		}
 		beginning, end := e.Sentences() // the texts of the two lines
@@ -152,11 +152,11 @@ func (r *historyTail) addFaults(
 				const ordinary page.Kind = "" // neither starts nor ends an outage
 				add(ordinary, e.Begin, beginning)
 			} else {
-				add(page.Broken, e.Begin, beginning)
+				add(page.OutageStarted, e.Begin, beginning)
 			}
 		}
 		if !e.Active() && !e.IsAction() {
-			add(page.Mended, e.End, end)
+			add(page.OutageEnded, e.End, end)
 		}
 	}
 	r.faults = added

@@ -58,7 +58,7 @@ func (c *console) handleInspector(mux *http.ServeMux) {
 	mux.HandleFunc("GET "+inspectPath, servePage)
 	mux.HandleFunc("GET "+inspectPath+"/{$}", servePage)
 	events := &eventCaches{all: eventCache{window: indexedRecords}}
-	c.logs.events = eventCache{window: pictureRecords, maxEvents: pictureEvents}
+	c.logs.events = eventCache{window: viewRecords, maxEvents: viewEvents}
 	for route, serve := range map[string]func(inspectRequest) (any, error){
 		"GET regions":        listRegions,
 		"GET nodes":          listNodes,
@@ -206,9 +206,9 @@ type raftNode struct {
 	// Shared reports that the node shares its process with the others, and so cannot be paused.
 	Shared      bool `json:"shared,omitempty"`
 	ReadReplica bool `json:"readReplica,omitempty"`
-	// CutFrom lists the Region's other nodes from which an injected partition separates this one, in at least one
-	// direction. It comes from the cluster's faults, not from the node.
-	CutFrom []string `json:"cutFrom,omitempty"`
+	// PartitionedFrom lists the Region's other nodes from which an injected partition separates this one, in at least
+	// one direction. It comes from the cluster's faults, not from the node.
+	PartitionedFrom []string `json:"cutFrom,omitempty"`
 	// Isolated reports that partitions block both directions between this node and each of the others.
 	Isolated bool `json:"isolated,omitempty"`
 
@@ -250,7 +250,7 @@ func raftGroups(r inspectRequest, faults []fault.Rule) []raftGroup {
 	return groups
 }
 
-// markPartitions sets CutFrom and Isolated for each node.
+// markPartitions sets PartitionedFrom and Isolated for each node.
 func (g *raftGroup) markPartitions(faults []fault.Rule) {
 	for i := range g.Nodes {
 		n := &g.Nodes[i]
@@ -261,7 +261,7 @@ func (g *raftGroup) markPartitions(faults []fault.Rule) {
 			}
 			outgoing, incoming := partitioned(faults, n.Name, peer.Name), partitioned(faults, peer.Name, n.Name)
 			if outgoing || incoming {
-				n.CutFrom = append(n.CutFrom, peer.Name)
+				n.PartitionedFrom = append(n.PartitionedFrom, peer.Name)
 			}
 			n.Isolated = n.Isolated && outgoing && incoming
 		}

@@ -372,7 +372,7 @@ func (ec *eventCache) listEvents(r inspectRequest) (any, error) {
 		listed := map[string]*indexedCommand{} // for brief, the last command listed of each Region
 		for _, e := range order {
 			caused := cause == "" || effects.Add(&e.Entry) // Add must see every event, to follow the chain
-			hidden := plain && e.Says == ""                // internal events have no description
+			hidden := plain && e.Sentence == ""            // internal events have no description
 			inRegion := region == "" || e.Region == region
 			matches := caused && !hidden && inRegion && selectsKey(e.Key)
 			switch c := e.Command; {

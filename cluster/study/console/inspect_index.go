@@ -66,8 +66,8 @@ type message struct {
 // indexedEvent is an event without its payload, linked to its cause and its effects.
 type indexedEvent struct {
 	timeline.Entry
-	// Says is a sentence with {key} as a placeholder for the key. It is empty for internal events.
-	Says string `json:"says,omitempty"`
+	// Sentence has {key} as a placeholder for the key. It is empty for internal events.
+	Sentence string `json:"says,omitempty"`
 	// FromIndex is the Raft index of the record that From names, if that is known.
 	FromIndex uint64 `json:"fromIndex,omitempty"`
 	// Follows is the previous event on the same key in the same Region, if no request, key record or
@@ -155,7 +155,7 @@ func (x *eventIndex) add(entry timeline.Entry) {
 	if command != nil {
 		x.setCommand(command)
 	}
-	e.Says = x.narrator.Event(&entry) // describes it in English; may change entry.From, but not e's copy
+	e.Sentence = x.narrator.Event(&entry) // may change entry.From, but not e's copy
 	keyInRegion := regionKey{e.Region, e.Key}
 	id := raftEntryID{e.Index, e.Term}
 	x.entries[regionSeq{e.Region, e.Seq}] = id

@@ -15,18 +15,18 @@ import (
 
 const (
 	// The Raft page reads at most this many of each Region's newest records and events for headings and messages.
-	pictureRecords = 1000
-	pictureEvents  = 2000
-	// maxDrawnMessages limits raftLogs.Messages.
-	maxDrawnMessages = 200
+	viewRecords = 1000
+	viewEvents  = 2000
+	// maxShownMessages limits raftLogs.Messages.
+	maxShownMessages = 200
 
-	// A picture is reused for this long while no node's status changes. The shorter time applies while it shows
+	// A view is reused for this long while no node's status changes. The shorter time applies while it shows
 	// something that can change by itself, such as the reason why a message is pending.
-	steadyPictureAge   = 10 * time.Second
-	changingPictureAge = 500 * time.Millisecond
+	steadyViewAge   = 10 * time.Second
+	changingViewAge = 500 * time.Millisecond
 )
 
-// raftLogs is the picture that the Raft page draws.
+// raftLogs is the view that the Raft page draws.
 type raftLogs struct {
 	Groups   []raftGroup        `json:"groups"`
 	Faults   []fault.Rule       `json:"faults"`
@@ -42,7 +42,7 @@ type raftLogs struct {
 // nodeLog is the end of a node's Raft log, as the node last reported it.
 type nodeLog struct {
 	adminapi.RaftTail
-	Current  bool      `json:"current"`           // the node reported it for this picture
+	Current  bool      `json:"current"`           // the node reported it for this view
 	LastSeen time.Time `json:"lastSeen,omitzero"` // unless Current; zero if the node never reported it
 	// Overwritten has the log records that the node reported earlier, and has since replaced.
 	Overwritten []adminapi.RaftEntry `json:"overwritten,omitempty"`
@@ -61,20 +61,20 @@ type loggedRecord struct {
 	Brief   bool   `json:"brief"` // `events --brief` shows it
 }
 
-// logWatcher builds the Raft page's picture. It keeps the previous one, which knows the logs of dead nodes and the
+// logWatcher builds the Raft page's view. It keeps the previous one, which knows the logs of dead nodes and the
 // entries that have since been overwritten. A poll of an idle cluster costs one status query for each node.
 type logWatcher struct {
 	events eventCache
 
 	mu          sync.Mutex
 	lessonStart map[string]uint64 // replaced, but never modified
-	identity    string            // the logIdentity that picture was read from
-	picture     raftLogs          // its contents are never modified, because responses share them
-	confirmed   time.Time         // when the nodes' statuses last matched picture
+	identity    string            // the logIdentity that lastView was read from
+	lastView    raftLogs          // its contents are never modified, because responses share them
+	confirmed   time.Time         // when the nodes' statuses last matched lastView
 	expires     time.Time
 }
 
-// beginLesson notes where each Region's log ends, so that the picture can tell a lesson's entries from earlier ones.
+// beginLesson notes where each Region's log ends, so that the view can tell a lesson's entries from earlier ones.
 func (w *logWatcher) beginLesson(ctx context.Context, c *client.Client) {
 	start := map[string]uint64{}
 	for _, region := range c.File.Regions {
@@ -88,11 +88,11 @@ func (w *logWatcher) beginLesson(ctx context.Context, c *client.Client) {
 	w.expires = time.Time{}
 }
 
-// rereadLogs updates the logs that the next picture shows as last seen. It does nothing unless a viewer is watching.
+// rereadLogs updates the logs that the next view shows as last seen. It does nothing unless a viewer is watching.
 func (w *logWatcher) rereadLogs(ctx context.Context, c *client.Client) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if time.Since(w.confirmed) > steadyPictureAge {
+	if time.Since(w.confirmed) > steadyViewAge {
 		return
 	}
 
@@ -100,7 +100,7 @@ func (w *logWatcher) rereadLogs(ctx context.Context, c *client.Client) {
 	for _, region := range c.File.Regions {
 		groups = append(groups, raftGroupOf(ctx, c, region))
 	}
-	w.picture.Logs = w.readLogs(ctx, c, groups)
+	w.lastView.Logs = w.readLogs(ctx, c, groups)
 	w.confirmed = time.Now()
 	w.expires = time.Time{}
 }
@@ -115,15 +115,15 @@ func (c *console) getLessonLogs(r inspectRequest) (any, error) {
 		raftLogs
 		LessonPage *int `json:"lessonPage,omitempty"`
 	}{raftLogs: logs}
-	if before.Waits && after.Waits && before.Run == after.Run && before.At == after.At {
-		result.LessonPage = &after.At
+	if before.Waiting && after.Waiting && before.Run == after.Run && before.PartIndex == after.PartIndex {
+		result.LessonPage = &after.PartIndex
 	}
 	return result, err
 }
 
 // getLogs returns the end of each node's Raft log, and the replication messages between the entries.
 func (w *logWatcher) getLogs(r inspectRequest) (raftLogs, error) {
-	// Other viewers share the picture, so a closed tab must not make the nodes look silent.
+	// Other viewers share the view, so a closed tab must not make the nodes look silent.
 	ctx, cancel := context.WithTimeout(r.console.ctx, inspectTimeout)
 	defer cancel()
 	r.Request = r.WithContext(ctx)
@@ -138,12 +138,12 @@ func (w *logWatcher) getLogs(r inspectRequest) (raftLogs, error) {
 	defer w.mu.Unlock()
 	if identity := logIdentity(r.cluster.File); identity != w.identity {
 		w.identity = identity
-		w.picture = raftLogs{}
+		w.lastView = raftLogs{}
 	}
-	unchanged := reflect.DeepEqual(next.Groups, w.picture.Groups) && reflect.DeepEqual(next.Faults, w.picture.Faults)
+	unchanged := reflect.DeepEqual(next.Groups, w.lastView.Groups) && reflect.DeepEqual(next.Faults, w.lastView.Faults)
 	if unchanged && time.Now().Before(w.expires) {
 		w.confirmed = time.Now()
-		return w.picture, nil
+		return w.lastView, nil
 	}
 
 	next.ElectionTimeoutMillis = r.cluster.File.ElectionTimeoutMillis
@@ -157,10 +157,10 @@ func (w *logWatcher) getLogs(r inspectRequest) (raftLogs, error) {
 	if err != nil {
 		return raftLogs{}, err
 	}
-	next.addSenders(w.picture.Messages, func(node string) []adminapi.Attempt {
+	next.addSenders(w.lastView.Messages, func(node string) []adminapi.Attempt {
 		return readAttempts(ctx, r.cluster, node)
 	})
-	w.picture = next
+	w.lastView = next
 	w.confirmed = time.Now()
 	w.expires = w.confirmed.Add(next.maxAge())
 	return next, nil
@@ -190,7 +190,7 @@ func (w *logWatcher) readLogs(ctx context.Context, c *client.Client, groups []ra
 // readLog returns a node's current log, or else the last one seen.
 func (w *logWatcher) readLog(ctx context.Context, c *client.Client, n raftNode) nodeLog {
 	listed, _ := c.File.Node(n.Name)
-	last := w.picture.Logs[n.Name]
+	last := w.lastView.Logs[n.Name]
 	if last.raftID != listed.ID {
 		last = nodeLog{RaftTail: adminapi.RaftTail{Entries: []adminapi.RaftEntry{}}, raftID: listed.ID}
 	}
@@ -300,26 +300,26 @@ func (l *raftLogs) addMessages(x *eventIndex, links *linkStates) {
 		m = links.resolve(*m)
 		a := arrow{streamOf(m.From, m.To, "", m.Name), drawnSeq(m.Sent), drawnSeq(m.Received)}
 		visible := a.received > 0 || m.State == messagePending
-		if visible && !listed[a] && len(l.Messages) < maxDrawnMessages {
+		if visible && !listed[a] && len(l.Messages) < maxShownMessages {
 			listed[a] = true
 			l.Messages = append(l.Messages, m)
 		}
 	}
 }
 
-// maxAge returns for how long the picture may be reused.
+// maxAge returns for how long the view may be reused.
 func (l *raftLogs) maxAge() time.Duration {
 	if slices.ContainsFunc(l.Messages, func(m *message) bool { return m.State == messagePending }) {
-		return changingPictureAge
+		return changingViewAge
 	}
 	for _, g := range l.Groups {
 		for _, n := range g.Nodes {
 			log := l.Logs[n.Name]
 			mayCampaign := n.progress.leader == "" && !log.Candidate
 			if n.State == view.Running && (!log.Current || mayCampaign) {
-				return changingPictureAge
+				return changingViewAge
 			}
 		}
 	}
-	return steadyPictureAge
+	return steadyViewAge
 }

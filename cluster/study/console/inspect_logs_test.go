@@ -102,7 +102,7 @@ func TestLogOfStoppedNode(t *testing.T) {
 	node.Name = listed.Name
 	node.State = view.Stopped
 	seen := nodeLog{RaftTail: adminapi.RaftTail{Commit: 7}, Current: true, raftID: listed.ID}
-	w := logWatcher{picture: raftLogs{Logs: map[string]nodeLog{node.Name: seen}}, confirmed: time.Unix(1000, 0)}
+	w := logWatcher{lastView: raftLogs{Logs: map[string]nodeLog{node.Name: seen}}, confirmed: time.Unix(1000, 0)}
 
 	got := w.readLog(t.Context(), c, node)
 	if got.Commit != seen.Commit {
@@ -116,7 +116,7 @@ func TestLogOfStoppedNode(t *testing.T) {
 	}
 
 	seen.raftID = "predecessor"
-	w.picture.Logs[node.Name] = seen
+	w.lastView.Logs[node.Name] = seen
 	if got := w.readLog(t.Context(), c, node); got.Commit != 0 {
 		t.Errorf("a replacement shows the commit index %d of its predecessor", got.Commit)
 	}

@@ -15,7 +15,7 @@ import (
 // addSenders sets the Sender of each message for which there is evidence.
 //
 // Only a leader sends, but no log says which node led when. The current leader sends what is pending, and has sent
-// whatever an entry of its own term caused. For an older entry, the evidence is the previous picture, or else a
+// whatever an entry of its own term caused. For an older entry, the evidence is the previous view, or else a
 // running node's memory of its attempts.
 func (l *raftLogs) addSenders(previous []*message, attemptsOf func(node string) []adminapi.Attempt) {
 	for _, g := range l.Groups {

@@ -204,7 +204,7 @@ func TestMarkPartitions(t *testing.T) {
 		group.markPartitions([]fault.Rule{rule})
 		var marks []string
 		for _, n := range group.Nodes {
-			marks = append(marks, fmt.Sprint(n.Isolated, n.CutFrom))
+			marks = append(marks, fmt.Sprint(n.Isolated, n.PartitionedFrom))
 		}
 		if got := strings.Join(marks, ", "); got != want {
 			t.Errorf("%s: got %s, want %s", rule, got, want)

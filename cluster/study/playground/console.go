@@ -22,7 +22,7 @@ import (
 // consoleCluster implements page.Cluster on the current simulation for the duration of one console
 // request.
 type consoleCluster struct {
-	*virtual.World
+	*virtual.Backend
 	*Playground
 }
 
@@ -72,7 +72,7 @@ func (c consoleCluster) Key(_ context.Context, _, id string, atMillis int64) ([]
 	return states, h.Silent, err
 }
 
-func (c consoleCluster) Said() []string { return nil }
+func (c consoleCluster) Progress() []string { return nil }
 
 // Try signs and sends a KMS request entered in the console. The simulated node verifies the
 // signature.
@@ -99,8 +99,8 @@ func (c consoleCluster) Records(_ context.Context, _ string, visit func(*audit.R
 
 func (c consoleCluster) Offers() ([]lesson.Offer, error) { return c.offers, nil }
 
-// Stage resets the simulation and returns it as the backend for a new scenario run.
-func (c consoleCluster) Stage(s *scenario.Scenario) (world.World, error) {
+// OpenBackend resets the simulation and returns it as the backend for a new scenario run.
+func (c consoleCluster) OpenBackend(s *scenario.Scenario) (world.World, error) {
 	err := c.reset(s.Regions)
-	return &pacedBackend{World: c.world, playground: c.Playground}, err
+	return &pacedBackend{Backend: c.sim, playground: c.Playground}, err
 }

@@ -17,17 +17,17 @@ const (
 
 // pacedBackend slows the simulation down so that a viewer can follow a scenario.
 type pacedBackend struct {
-	*virtual.World
+	*virtual.Backend
 	playground *Playground
 	steps      int // number of completed steps when ticks was last reset
 	ticks      int // ticks spent in the current step
 }
 
-// Pass lets the backend run for one polling interval. It implements world.World.
-func (w *pacedBackend) Pass(ctx context.Context) error {
+// RunInterval lets the backend run for one polling interval. It implements world.World.
+func (w *pacedBackend) RunInterval(ctx context.Context) error {
 	lessons := w.playground.page.Lessons
 	l := lessons.State()
-	if w.ticks++; l.Waits || w.steps != len(l.Steps) {
+	if w.ticks++; l.Waiting || w.steps != len(l.Steps) {
 		w.steps, w.ticks = len(l.Steps), 0
 	}
 	if !lessons.ViewerAhead() && w.ticks%min(1+w.ticks/realTimeTicks, maxSpeedup) == 0 {
@@ -35,5 +35,5 @@ func (w *pacedBackend) Pass(ctx context.Context) error {
 		time.Sleep(tick)
 		w.playground.mu.Lock()
 	}
-	return errors.Join(ctx.Err(), w.playground.step(ctx, w.World))
+	return errors.Join(ctx.Err(), w.playground.step(ctx, w.Backend))
 }

@@ -45,7 +45,7 @@ type Playground struct {
 	offers []lesson.Offer
 
 	mu           sync.Mutex // guards the fields below
-	world        *virtual.World
+	sim          *virtual.Backend
 	merger       *timeline.Merger
 	events       *page.History
 	snapshots    *page.Snapshots // history of keySnapshot values
@@ -57,12 +57,12 @@ type Playground struct {
 // Region.
 func New(ctx context.Context) (*Playground, error) {
 	p := new(Playground)
-	p.page = page.New(ctx, &p.mu, func() (page.Cluster, error) { return consoleCluster{p.world, p}, nil })
+	p.page = page.New(ctx, &p.mu, func() (page.Cluster, error) { return consoleCluster{p.sim, p}, nil })
 	if err := p.reset(scenario.DefaultRegions()); err != nil {
 		return nil, err
 	}
 	var err error
-	if p.offers, err = lesson.Offers(p.world); err != nil {
+	if p.offers, err = lesson.Offers(p.sim); err != nil {
 		return nil, err
 	}
 	return p, p.createSampleKey(ctx)
@@ -70,8 +70,8 @@ func New(ctx context.Context) (*Playground, error) {
 
 // reset replaces the simulation with an empty one and clears the console's history.
 func (p *Playground) reset(regions []string) (err error) {
-	if p.world != nil {
-		if err := p.world.Close(); err != nil {
+	if p.sim != nil {
+		if err := p.sim.Close(); err != nil {
 			return err
 		}
 	}
@@ -80,17 +80,17 @@ func (p *Playground) reset(regions []string) (err error) {
 	p.events = page.NewHistory(maxEvents)
 	p.snapshots = page.NewSnapshots(maxSnapshots)
 	p.auditRecords = nil
-	options := virtual.Options{Regions: regions, Nodes: nodes, Logged: p.onLogRecord, Recorded: p.onAuditLines}
-	p.world, err = virtual.New(options)
+	options := virtual.Options{Regions: regions, Nodes: nodes, Logged: p.onLogRecord, OnAuditLines: p.onAuditLines}
+	p.sim, err = virtual.New(options)
 	return err
 }
 
 // createSampleKey creates a multi-Region key with an alias and a replica, so that the console does
 // not start empty.
 func (p *Playground) createSampleKey(ctx context.Context) error {
-	primary, replica := p.world.Regions()[0], p.world.Regions()[1]
+	primary, replica := p.sim.Regions()[0], p.sim.Regions()[1]
 	input := json.RawMessage(`{"MultiRegion":true}`)
-	resp, err := p.world.Call(ctx, world.Call{Region: primary, Operation: "CreateKey", Input: input})
+	resp, err := p.sim.Call(ctx, world.Call{Region: primary, Operation: "CreateKey", Input: input})
 	if err != nil {
 		return err
 	}
@@ -103,7 +103,7 @@ func (p *Playground) createSampleKey(ctx context.Context) error {
 		{"ReplicateKey", `{"ReplicaRegion":"` + replica + `","KeyId":%q}`},
 	} {
 		input := fmt.Appendf(nil, c.format, created.KeyMetadata.KeyId)
-		resp, err := p.world.Call(ctx, world.Call{Region: primary, Operation: c.operation, Input: input})
+		resp, err := p.sim.Call(ctx, world.Call{Region: primary, Operation: c.operation, Input: input})
 		if err != nil {
 			return err
 		}
@@ -141,7 +141,7 @@ func (p *Playground) Run(ctx context.Context) {
 	for ticker := time.NewTicker(tick); ctx.Err() == nil; <-ticker.C {
 		p.mu.Lock()
 		if !p.page.Lessons.State().Playing {
-			_ = p.step(ctx, p.world) // fails only if ctx is canceled, which ends the loop
+			_ = p.step(ctx, p.sim) // fails only if ctx is canceled, which ends the loop
 		}
 		p.mu.Unlock()
 	}
@@ -149,8 +149,8 @@ func (p *Playground) Run(ctx context.Context) {
 
 // step runs one simulation tick. It snapshots all key states after any change, and at least every
 // two seconds.
-func (p *Playground) step(ctx context.Context, w *virtual.World) error {
-	err := w.Pass(ctx)
+func (p *Playground) step(ctx context.Context, w *virtual.Backend) error {
+	err := w.RunInterval(ctx)
 	if p.dirty || w.Now()%(2*time.Second) < tick {
 		states, unreachable := w.AllKeyStates()
 		p.snapshots.Add(w.RegionTime(), keySnapshot{states, unreachable})

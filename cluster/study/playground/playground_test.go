@@ -57,7 +57,7 @@ func (v visitor) waitFor(what string, cond func(*liveState) bool) (s liveState) 
 		}
 		time.Sleep(100 * time.Millisecond)
 	}
-	v.Fatalf("timed out waiting until %s: keys %+v, at part %d, %s %s", what, s.Keys.Value.Rows, s.Lesson.Value.At, s.Lesson.Value.Verdict, s.Lesson.Value.Reason)
+	v.Fatalf("timed out waiting until %s: keys %+v, at part %d, %s %s", what, s.Keys.Value.Rows, s.Lesson.Value.PartIndex, s.Lesson.Value.Verdict, s.Lesson.Value.Reason)
 	return s
 }
 
@@ -105,7 +105,7 @@ func (v visitor) advanceTo(to int) {
 	v.Helper()
 	for part := range to + 1 {
 		v.request(fmt.Sprint("next?part=", part), "{}", nil)
-		v.waitFor(fmt.Sprint("the lesson reaches part ", part), func(s *liveState) bool { return s.Lesson.Value.At >= part && s.Lesson.Value.Waits })
+		v.waitFor(fmt.Sprint("the lesson reaches part ", part), func(s *liveState) bool { return s.Lesson.Value.PartIndex >= part && s.Lesson.Value.Waiting })
 	}
 }
 
@@ -118,20 +118,20 @@ func TestLesson(t *testing.T) {
 		v.waitFor("the scenario has started", func(s *liveState) bool { return len(s.Lesson.Value.Steps) > 0 })
 		v.request("play?name=replica-stuck-in-creating", "", nil)
 		v.advanceTo(2)
-		s := v.waitFor("the question is shown", func(s *liveState) bool { return s.Lesson.Value.Waits })
+		s := v.waitFor("the question is shown", func(s *liveState) bool { return s.Lesson.Value.Waiting })
 		if len(s.Status.Value.Faults) != 1 || len(s.Status.Value.Waiting) > 0 {
 			t.Errorf("before the question is answered: faults %+v, pending replication %+v; want one fault and nothing pending", s.Status.Value.Faults, s.Status.Value.Waiting)
 		}
 		v.advanceTo(5)
 		time.Sleep(10 * time.Minute)
-		s = v.waitFor("the lesson is still waiting", func(s *liveState) bool { return s.Lesson.Value.Waits && len(s.Status.Value.Waiting) == 1 })
-		if !s.Lesson.Value.Parts[5].Yours {
+		s = v.waitFor("the lesson is still waiting", func(s *liveState) bool { return s.Lesson.Value.Waiting && len(s.Status.Value.Waiting) == 1 })
+		if !s.Lesson.Value.Parts[5].IsTask {
 			t.Errorf("the lesson waits at %+v, want a task", s.Lesson.Value.Parts[5])
 		}
 		v.request("act", `{"do":"heal","at":["us-east-1","eu-west-1"]}`, nil)
 		s = v.waitFor("the scenario has ended", func(s *liveState) bool { return !s.Lesson.Value.Playing })
 		l := s.Lesson.Value
-		decrypted := slices.ContainsFunc(l.Steps, func(s scenario.Step) bool { return s.Says != nil && s.Says.Text == `Plaintext: "dHdvIGxhbXBz"` })
+		decrypted := slices.ContainsFunc(l.Steps, func(s scenario.Step) bool { return s.Summary != nil && s.Summary.Text == `Plaintext: "dHdvIGxhbXBz"` })
 		if l.Verdict != scenario.Passed || !decrypted {
 			t.Errorf("verdict %s: %s; plaintext recovered: %v", l.Verdict, l.Reason, decrypted)
 		}
@@ -157,8 +157,8 @@ func TestHistory(t *testing.T) {
 			if err := json.Unmarshal(line, &n); err != nil {
 				t.Fatal(err)
 			}
-			if n.Says != "" {
-				got = append(got, n.Says)
+			if n.Sentence != "" {
+				got = append(got, n.Sentence)
 			}
 			if n.Heading != "" {
 				got = append(got, n.Region+": "+n.Heading)
@@ -190,7 +190,7 @@ func TestIdleTimeoutAndSkippedTask(t *testing.T) {
 			t.Errorf("verdict %s: %s", l.Verdict, l.Reason)
 		}
 		v.request("play?name=single-region-keys-stay-home", "", nil)
-		last := len(v.waitFor("the restarted scenario is waiting", func(s *liveState) bool { return s.Lesson.Value.Waits }).Lesson.Value.Parts) - 1
+		last := len(v.waitFor("the restarted scenario is waiting", func(s *liveState) bool { return s.Lesson.Value.Waiting }).Lesson.Value.Parts) - 1
 		v.advanceTo(last)
 		v.request("next", "{}", nil)
 		s := v.waitFor("the scenario has disabled the key and ended", func(s *liveState) bool {

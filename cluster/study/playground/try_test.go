@@ -34,17 +34,17 @@ func TestTry(t *testing.T) {
 		encrypted := v.try(page.Try{Region: "us-east-1", Call: "Encrypt", Input: fmt.Appendf(nil, `{"KeyId":%q,"Plaintext":"aGVsbG8="}`, key)})
 		var output struct{ CiphertextBlob json.RawMessage }
 		if err := json.Unmarshal(encrypted.Output, &output); err != nil {
-			t.Fatal(err, encrypted.Answer)
+			t.Fatal(err, encrypted.Response)
 		}
 		decrypt := page.Try{Region: "eu-west-1", Call: "Decrypt", Input: fmt.Appendf(nil, `{"CiphertextBlob":%s}`, output.CiphertextBlob)}
 		decrypted := v.try(decrypt)
-		if !strings.Contains(decrypted.Answer, `"Plaintext":"aGVsbG8="`) || !strings.Contains(decrypted.Request, "Authorization: AWS4-HMAC-SHA256 Credential=test/") {
-			t.Errorf("request:\n%s\n\nresponse:\n%s", decrypted.Request, decrypted.Answer)
+		if !strings.Contains(decrypted.Response, `"Plaintext":"aGVsbG8="`) || !strings.Contains(decrypted.Request, "Authorization: AWS4-HMAC-SHA256 Credential=test/") {
+			t.Errorf("request:\n%s\n\nresponse:\n%s", decrypted.Request, decrypted.Response)
 		}
 
 		decrypt.Key, decrypt.Secret = "111122223333", "guessed"
-		if got := v.try(decrypt); !strings.Contains(got.Answer, "InvalidSignatureException") {
-			t.Errorf("with a wrong secret: %s", got.Answer)
+		if got := v.try(decrypt); !strings.Contains(got.Response, "InvalidSignatureException") {
+			t.Errorf("with a wrong secret: %s", got.Response)
 		}
 		decrypt.Secret = "test"
 		denied := v.try(decrypt)

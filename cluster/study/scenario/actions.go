@@ -67,7 +67,7 @@ func linkFeature(f world.Fault) (features []world.Feature) {
 		features = append(features, world.NodeMessages)
 	}
 	if between {
-		features = append(features, world.Links)
+		features = append(features, world.InterRegionFaults)
 	}
 	return features
 }
@@ -132,7 +132,7 @@ func (f *flapAction) run(ctx context.Context, r *runner) error {
 	return nil
 }
 
-func (*healAction) needs() []world.Feature { return []world.Feature{world.Links} }
+func (*healAction) needs() []world.Feature { return []world.Feature{world.InterRegionFaults} }
 
 func (h *healAction) run(ctx context.Context, r *runner) error {
 	return r.backend.Heal(ctx, r.expand(h.from), r.expand(h.to))
@@ -144,7 +144,7 @@ func (*wipeAction) run(ctx context.Context, r *runner) error { return r.backend.
 
 func (p *processAction) needs() []world.Feature {
 	if p.act == world.Pause || p.act == world.Resume {
-		return []world.Feature{world.Pauses}
+		return []world.Feature{world.ProcessPauses}
 	}
 	return []world.Feature{world.Processes}
 }
@@ -268,7 +268,7 @@ func (a *sleepAction) run(ctx context.Context, r *runner) error { return r.sleep
 // sleep lets the backend run for at least d of its own, possibly virtual, time.
 func (r *runner) sleep(ctx context.Context, d time.Duration) error {
 	for until := r.backend.Now() + d; r.backend.Now() < until; {
-		if err := r.pass(ctx); err != nil {
+		if err := r.runInterval(ctx); err != nil {
 			return err
 		}
 	}

@@ -16,7 +16,7 @@ import (
 // answers that need one.
 
 // A difference says how sim differs from real nodes, and how a scenario can avoid that, if it can.
-type difference struct{ cause, remedy string }
+type difference struct{ cause, workaround string }
 
 const waitAfterFault = "add `wait 2s` after the fault"
 
@@ -154,11 +154,11 @@ func (r *runner) hintAtCaveats(a action, trace *caveat.Trace) {
 
 func (r *runner) hintAtDifference(d difference) {
 	advice := "use --world inprocess"
-	if slices.Contains(r.scenario.Needs(), world.Pauses) {
+	if slices.Contains(r.scenario.Needs(), world.ProcessPauses) {
 		advice = "use `meridian up` and --world cluster"
 	}
-	if d.remedy != "" {
-		advice = d.remedy + ", or " + advice
+	if d.workaround != "" {
+		advice = d.workaround + ", or " + advice
 	}
 	hint := "on sim, " + d.cause + ": " + advice
 	if !slices.Contains(r.hints, hint) {

@@ -42,7 +42,7 @@ func (r *runner) save(s capture, value any, req world.Call, response any) {
 		r.keys = append(r.keys, createdKey{s.name, id, req.Account})
 		if r.report.Keys[id] == "" { // reports name a key by the first variable that it was saved in
 			r.report.Keys[id] = s.name
-			r.audience.Made(id, s.name[1:]) // announce the key to an interactive viewer, without the "$"
+			r.audience.KeyCreated(id, s.name[1:]) // without the "$"
 		}
 	}
 }

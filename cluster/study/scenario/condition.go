@@ -316,12 +316,12 @@ type convergedCondition struct{}
 func (convergedCondition) holds(ctx context.Context, r *runner) (bool, string, error) {
 	for sample := range 2 {
 		if sample > 0 {
-			if err := r.pass(ctx); err != nil {
+			if err := r.runInterval(ctx); err != nil {
 				return false, "", err
 			}
 		}
 		for _, region := range r.backend.Regions() {
-			n, err := r.backend.Owed(ctx, region)
+			n, err := r.backend.PendingKeys(ctx, region)
 			if err != nil {
 				return false, region + ": " + err.Error(), nil
 			}
@@ -371,7 +371,7 @@ func (a *pollAction) run(ctx context.Context, r *runner) error {
 			}
 			return &mismatchError{want: "the condition to hold within " + a.limit.String(), got: got, timedOut: true}
 		}
-		if err := r.pass(ctx); err != nil {
+		if err := r.runInterval(ctx); err != nil {
 			return err
 		}
 	}

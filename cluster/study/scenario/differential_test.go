@@ -143,10 +143,10 @@ func runOnSettlingNodes(t *testing.T, s *scenario.Scenario) (report scenario.Rep
 }
 
 // settlingNodes lets a write reach the followers and the other Regions, so that the next step does not race with it.
-type settlingNodes struct{ *live.World }
+type settlingNodes struct{ *live.Backend }
 
 func (w settlingNodes) Call(ctx context.Context, c world.Call) (world.Response, error) {
-	response, err := w.World.Call(ctx, c)
+	response, err := w.Backend.Call(ctx, c)
 	if op, _ := kmsapi.Lookup(c.Operation); op.Mutating() && response.Code == "" {
 		time.Sleep(250 * time.Millisecond)
 	}

@@ -130,12 +130,12 @@ func (r *runner) hintAtCondition(c condition) {
 		log, isLog := operand.(logCondition)
 		return isLog && log.stage == stageUncommitted
 	})
-	cutsNodes := slices.Contains(r.scenario.Needs(), world.IntraRegionFaults)
+	partitionsNodes := slices.Contains(r.scenario.Needs(), world.IntraRegionFaults)
 	hint := isolatedLeaderHint
 	if r.scenario.racesLeader() {
 		hint = missedLeaderHint
 	}
-	if expectsUncommitted && cutsNodes && !slices.Contains(r.hints, hint) {
+	if expectsUncommitted && partitionsNodes && !slices.Contains(r.hints, hint) {
 		r.hints = append(r.hints, hint)
 	}
 }

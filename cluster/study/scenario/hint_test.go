@@ -33,7 +33,7 @@ func TestFailedRequestSaysWhatToWrite(t *testing.T) {
 }
 
 // A pause between the fault and the request stands in for a busy machine.
-func TestLessonThatMissesItsLeaderSaysWhy(t *testing.T) {
+func TestLessonThatMissesItsLeaderReportsWhy(t *testing.T) {
 	sizetest.Slow(t)
 	const request = "in us-east-1/leader ReplicateKey KeyId=$orders ReplicaRegion=eu-west-1\nexpect unavailable"
 	for _, name := range []string{"an-entry-is-overwritten", "an-entry-outlives-its-leader"} {

@@ -26,11 +26,11 @@ func TestConnectRegionsNeedsNoKey(t *testing.T) {
 		t.Fatal(err)
 	}
 	for {
-		down, _ := w.Owed(ctx, east) // 0 after an error
+		down, _ := w.PendingKeys(ctx, east) // 0 after an error
 		if down > 0 {
 			return
 		}
-		if err := w.Pass(ctx); err != nil {
+		if err := w.RunInterval(ctx); err != nil {
 			t.Fatalf("the link never went down: %v", err)
 		}
 	}

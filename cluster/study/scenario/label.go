@@ -59,7 +59,7 @@ func actionLabel(a action) string {
 	case *taskAction:
 		return "your turn"
 	case *narration:
-		if len(a.answers) > 0 {
+		if len(a.choices) > 0 {
 			return "a question"
 		}
 	}

@@ -33,7 +33,7 @@ func (r *runner) awaitLeader(ctx context.Context, backend leaderBackend, region 
 		if leader, _ := backend.ConfirmedLeader(ctx, region); leader != "" {
 			return nil
 		}
-		if err := r.pass(ctx); err != nil {
+		if err := r.runInterval(ctx); err != nil {
 			return err
 		}
 	}

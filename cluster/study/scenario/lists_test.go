@@ -39,7 +39,7 @@ func TestLessonShowsAList(t *testing.T) {
 		t.Errorf("the script %q lacks %q", script, command)
 	}
 	const label = "partition the links from (node $a of us-east-1 and a follower of us-east-1) to us-east-1"
-	if got := s.Parts()[0].Next; got != label {
+	if got := s.Parts()[0].ButtonLabel; got != label {
 		t.Errorf("the button says %q, want %q", got, label)
 	}
 }
@@ -75,7 +75,7 @@ func TestListNeedsTheFeaturesOfAllItsLinks(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, want := range []world.Feature{world.Links, world.IntraRegionFaults} {
+	for _, want := range []world.Feature{world.InterRegionFaults, world.IntraRegionFaults} {
 		if !slices.Contains(s.Needs(), want) {
 			t.Errorf("the scenario needs %q, want %q among them", s.Needs(), want)
 		}

@@ -54,19 +54,19 @@ func stopPoints(steps, i int, all bool) (at []int) {
 // lossTrial checks loss predictions against a simulation in which one Region has been killed.
 type lossTrial struct {
 	t       *testing.T
-	backend *virtual.World
+	backend *virtual.Backend
 	stage   *scenario.Stage
 	tried   map[string]int
 	moved   map[string]bool // IDs of keys whose primary this trial has already moved
 }
 
 func checkRegionLoss(t *testing.T, s *scenario.Scenario, steps int, region string, tried map[string]int) {
-	w := simulated(t, s, 1).(*virtual.World)
+	w := simulated(t, s, 1).(*virtual.Backend)
 	stage, report := scenario.RunTo(t.Context(), s, w, steps)
 	if report.Verdict != scenario.Passed {
 		t.Fatalf("verdict after %d steps = %s (%s), want passed", steps, report.Verdict, report.Reason)
 	}
-	if err := w.Pass(t.Context()); err != nil { // one tick, so that the last change is in flight
+	if err := w.RunInterval(t.Context()); err != nil { // one tick, so that the last change is in flight
 		t.Fatal(err)
 	}
 	states, err := w.KeyStates(t.Context())
@@ -95,9 +95,9 @@ func checkRegionLoss(t *testing.T, s *scenario.Scenario, steps int, region strin
 
 // checkLagConsistent checks that no key is reported as lagging when no Region has pending
 // replication.
-func checkLagConsistent(t *testing.T, w *virtual.World, states []adminapi.KeyState) {
+func checkLagConsistent(t *testing.T, w *virtual.Backend, states []adminapi.KeyState) {
 	for _, region := range w.Regions() {
-		if n, err := w.Owed(t.Context(), region); err != nil || n > 0 {
+		if n, err := w.PendingKeys(t.Context(), region); err != nil || n > 0 {
 			return
 		}
 	}
@@ -206,7 +206,7 @@ var errNotPromoted = errors.New("the replica was not promoted to primary")
 // applies only until that state ends.
 func (x *lossTrial) awaitPromotion(a view.Ability) error {
 	for until := x.backend.Now() + 40*time.Second; x.backend.Now() < until; {
-		if err := x.backend.Pass(x.t.Context()); err != nil {
+		if err := x.backend.RunInterval(x.t.Context()); err != nil {
 			return err
 		}
 	}

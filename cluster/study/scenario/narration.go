@@ -14,11 +14,11 @@ import (
 // narration starts a lesson page with a sentence or a multiple-choice question. The steps after it
 // run once the viewer advances to that page.
 type narration struct {
-	text    string
-	answers []string
-	because string   // explanation of the correct answer
-	correct int      // 1-based index of the correct answer; 0 if unset
-	focus   []string // Regions to highlight, or a Region and a key variable
+	text        string
+	choices     []string
+	explanation string
+	correct     int      // 1-based index of the correct answer; 0 if unset
+	focus       []string // Regions to highlight, or a Region and a key variable
 }
 
 func (*narration) needs() []world.Feature { return nil }
@@ -54,18 +54,18 @@ func (p *parser) parseNarration(n int, line, verb, rest string) (handled bool, e
 		if !p.inQuestion {
 			return true, errors.New("`because` explains an answer, so it must follow a `guess` line")
 		}
-		p.lastNarration.because = strings.TrimSpace(p.lastNarration.because + " " + rest)
+		p.lastNarration.explanation = strings.TrimSpace(p.lastNarration.explanation + " " + rest)
 		return true, nil
 	}
 	if !p.inQuestion {
 		return true, fmt.Errorf("`%s` adds an answer, so it must follow a `guess` line", verb)
 	}
-	p.lastNarration.answers = append(p.lastNarration.answers, rest)
+	p.lastNarration.choices = append(p.lastNarration.choices, rest)
 	if verb == "is" {
 		if p.lastNarration.correct > 0 {
 			return true, errors.New("a guess can have only one `is` answer: start the wrong answers with `or`")
 		}
-		p.lastNarration.correct = len(p.lastNarration.answers) // 1-based, so that 0 means none
+		p.lastNarration.correct = len(p.lastNarration.choices) // 1-based, so that 0 means none
 	}
 	return true, nil
 }
@@ -96,7 +96,7 @@ func (p *parser) checkQuestions() error {
 	for _, st := range flatten(p.s.steps) {
 		t, ok := st.action.(*narration)
 		isGuess := ok && strings.HasPrefix(st.text, "guess")
-		if isGuess && (t.correct == 0 || len(t.answers) < 2) {
+		if isGuess && (t.correct == 0 || len(t.choices) < 2) {
 			return fmt.Errorf("line %d: a guess needs one correct answer (`is ANSWER`) and at least one wrong "+
 				"answer (`or ANSWER`), each on its own line", st.line)
 		}

@@ -15,7 +15,7 @@ import (
 // lagAction configures replication delays.
 type lagAction struct{ faultspec.Lag }
 
-func (*lagAction) needs() []world.Feature { return []world.Feature{world.Lags} }
+func (*lagAction) needs() []world.Feature { return []world.Feature{world.LagProfiles} }
 
 func (l *lagAction) run(ctx context.Context, r *runner) error {
 	r.lag = l.Apply(*r.currentLag())
@@ -38,7 +38,7 @@ type syncAction struct {
 	pause  bool
 }
 
-func (*syncAction) needs() []world.Feature { return []world.Feature{world.Syncs} }
+func (*syncAction) needs() []world.Feature { return []world.Feature{world.SyncPauses} }
 
 func (s *syncAction) run(ctx context.Context, r *runner) error {
 	return r.backend.PauseSync(ctx, s.region, s.pause)

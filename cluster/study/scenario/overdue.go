@@ -179,7 +179,7 @@ func (r *runner) hasFaultBetweenRegions(ctx context.Context) bool {
 // the Regions probe their links.
 func (r *runner) awaitsOnlyLinks(ctx context.Context) bool {
 	for _, region := range r.backend.Regions() {
-		if _, err := r.backend.Owed(ctx, region); err != nil {
+		if _, err := r.backend.PendingKeys(ctx, region); err != nil {
 			return false
 		}
 		if slices.ContainsFunc(r.keys, func(k createdKey) bool { return len(r.pending(ctx, region, k.id)) > 0 }) {

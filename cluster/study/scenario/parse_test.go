@@ -129,7 +129,7 @@ func TestTaskNarration(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := s.Parts()[0].Says; got != want {
+		if got := s.Parts()[0].Text; got != want {
 			t.Errorf("task %q is narrated as %q, want %q", text, got, want)
 		}
 	}

@@ -11,15 +11,15 @@ import (
 // Part is one page of a lesson: a narration or a task, and the steps that follow it. In a scenario
 // without "say" or "guess" lines, each visible action is its own Part.
 type Part struct {
-	Line     int       `json:"line"`
-	Says     string    `json:"says"`              // narration or question shown to the viewer
-	Next     string    `json:"next"`              // label of the button that advances to this part
-	Answers  []string  `json:"answers,omitempty"` // multiple-choice options
-	Right    int       `json:"right,omitempty"`   // 1-based index of the correct answer
-	Because  string    `json:"because,omitempty"` // explanation of the correct answer
-	Yours    bool      `json:"yours,omitempty"`   // whether this part is a task for the viewer
-	Look     []string  `json:"look,omitempty"`    // Regions to highlight, or a Region and a key name
-	Commands []Command `json:"commands,omitempty"`
+	Line        int       `json:"line"`
+	Text        string    `json:"says"` // narration or question shown to the viewer
+	ButtonLabel string    `json:"next"` // of the button that advances to this part
+	Choices     []string  `json:"answers,omitempty"`
+	Correct     int       `json:"right,omitempty"` // 1-based index into Choices
+	Explanation string    `json:"because,omitempty"`
+	IsTask      bool      `json:"yours,omitempty"` // for the viewer
+	Focus       []string  `json:"look,omitempty"`  // Regions to highlight, or a Region and a key name
+	Commands    []Command `json:"commands,omitempty"`
 }
 
 // Command is the shell command equivalent to a scenario step.
@@ -50,7 +50,7 @@ func (s *Scenario) Parts() []Part {
 		default:
 			if !s.Narrated {
 				sentence := strings.ToUpper(label[:1]) + label[1:] + "."
-				parts = append(parts, Part{Line: st.line, Says: sentence})
+				parts = append(parts, Part{Line: st.line, Text: sentence})
 			}
 			page := &parts[len(parts)-1]
 			page.addAction(st, label, all)
@@ -59,8 +59,8 @@ func (s *Scenario) Parts() []Part {
 	// Next labels the button that leads to a page, with the page's first action. A page without an action, such
 	// as a question, borrows the label of the following page, whose action it asks about.
 	for i := range parts {
-		if parts[i].Next == "" && i+1 < len(parts) {
-			parts[i].Next = parts[i+1].Next
+		if parts[i].ButtonLabel == "" && i+1 < len(parts) {
+			parts[i].ButtonLabel = parts[i+1].ButtonLabel
 		}
 	}
 	return parts
@@ -69,12 +69,12 @@ func (s *Scenario) Parts() []Part {
 // narrationPage returns the lesson page that starts with the text or question at the given line.
 func narrationPage(line int, prose *narration) Part {
 	return Part{
-		Line:    line,
-		Says:    prose.text,
-		Answers: prose.answers, // the choices, if the text is a question
-		Right:   prose.correct,
-		Because: prose.because,
-		Look:    trimDollars(prose.focus),
+		Line:        line,
+		Text:        prose.text,
+		Choices:     prose.choices,
+		Correct:     prose.correct,
+		Explanation: prose.explanation,
+		Focus:       trimDollars(prose.focus),
 	}
 }
 
@@ -82,11 +82,11 @@ func narrationPage(line int, prose *narration) Part {
 // button that leads to it.
 func taskPage(line int, task *taskAction, label string) Part {
 	page := Part{
-		Line:  line,
-		Says:  "Your turn: " + lowerFirst(task.text) + ".",
-		Next:  label,
-		Yours: true,
-		Look:  focusOf(task.steps[0].action),
+		Line:        line,
+		Text:        "Your turn: " + lowerFirst(task.text) + ".",
+		ButtonLabel: label,
+		IsTask:      true,
+		Focus:       focusOf(task.steps[0].action),
 	}
 	for _, st := range task.steps {
 		page.add(st)
@@ -98,11 +98,11 @@ func taskPage(line int, task *taskAction, label string) Part {
 // that leads to it. Its last action that concerns a Region selects what the console highlights, unless the
 // page's narration, which is among allSteps, does.
 func (p *Part) addAction(st step, label string, allSteps []step) {
-	if p.Next == "" {
-		p.Next = label
+	if p.ButtonLabel == "" {
+		p.ButtonLabel = label
 	}
 	if focus := focusOf(st.action); focus != nil && !hasExplicitFocus(allSteps, p.Line) {
-		p.Look = focus
+		p.Focus = focus
 	}
 	p.add(st)
 }

@@ -140,7 +140,7 @@ type fixedLogs struct {
 	tails []adminapi.RaftTail // of the first nodes; the others do not respond
 }
 
-func (fixedLogs) Can(world.Feature) error { return nil }
+func (fixedLogs) Supports(world.Feature) error { return nil }
 
 func (w fixedLogs) RaftTail(_ context.Context, node string, _ uint64) (adminapi.RaftTail, error) {
 	i := slices.Index(w.Nodes("us-east-1"), node)

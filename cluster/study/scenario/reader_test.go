@@ -34,7 +34,7 @@ type slowReader struct {
 
 func (r *slowReader) pause() {
 	for end := r.backend.Now() + readingTime; r.backend.Now() < end; {
-		if err := r.backend.Pass(r.t.Context()); err != nil {
+		if err := r.backend.RunInterval(r.t.Context()); err != nil {
 			r.t.Fatal(err)
 		}
 	}
@@ -46,20 +46,20 @@ func (r *slowReader) pause() {
 	}
 }
 
-func (r *slowReader) Turns(line int) bool {
+func (r *slowReader) MayStart(line int) bool {
 	if slices.ContainsFunc(r.pages[1:], func(p scenario.Part) bool { return p.Line == line }) {
 		r.pause()
 	}
 	return true
 }
 
-func (r *slowReader) Helped() bool {
+func (r *slowReader) ShouldDoTask() bool {
 	r.pause()
 	return true
 }
 
-func (*slowReader) Made(_, _ string)    {}
-func (*slowReader) Ended(scenario.Step) {}
+func (*slowReader) KeyCreated(_, _ string)  {}
+func (*slowReader) StepEnded(scenario.Step) {}
 
 // awsLike is a backend that reports the lag profile of the README's cluster.
 type awsLike struct{ world.World }

@@ -132,7 +132,7 @@ func TestInvariantViolationsAreDetected(t *testing.T) {
 // featurelessBackend supports no optional features.
 type featurelessBackend struct{ world.World }
 
-func (featurelessBackend) Can(f world.Feature) error {
+func (featurelessBackend) Supports(f world.Feature) error {
 	return fmt.Errorf("%w %s", world.ErrUnsupported, f)
 }
 
@@ -183,7 +183,7 @@ func (failingBackend) Call(context.Context, world.Call) (world.Response, error) 
 	return world.Response{}, errors.New("injected backend failure")
 }
 
-// TestBackendErrorIsBroken checks that a backend error gives the verdict Broken rather than Passed
+// TestBackendErrorIsBroken checks that a backend error gives the verdict BackendFailed rather than Passed
 // or Failed.
 func TestBackendErrorIsBroken(t *testing.T) {
 	s, err := scenario.Parse("test", withKey)
@@ -263,8 +263,8 @@ func TestSimulatedFaultsBetweenRegions(t *testing.T) {
 	}
 }
 
-func TestSimulationRefusesFaultWithoutEffect(t *testing.T) {
-	for fault, refused := range map[string]bool{
+func TestSimulationRejectsFaultWithoutEffect(t *testing.T) {
+	for fault, rejected := range map[string]bool{
 		"delay us-east-1/1 us-east-1 1s":      true,
 		"drop us-east-1 us-east-1 1":          true,
 		"duplicate us-east-1/1 us-east-1/2 1": true,
@@ -272,8 +272,8 @@ func TestSimulationRefusesFaultWithoutEffect(t *testing.T) {
 		"drop us-east-1/1 eu-west-1 1":        false,
 	} {
 		report, out := runSimulated(t, "title t\nnodes 3\n"+fault)
-		if skipped := report.Verdict == scenario.Skipped; skipped != refused {
-			t.Errorf("%s: want skipped=%v, got:\n%s", fault, refused, out)
+		if skipped := report.Verdict == scenario.Skipped; skipped != rejected {
+			t.Errorf("%s: want skipped=%v, got:\n%s", fault, rejected, out)
 		}
 	}
 }

@@ -22,15 +22,15 @@ const (
 
 // Scenario is a parsed scenario.
 type Scenario struct {
-	Name    string            // file name without the extension
-	Title   string            // one-line summary
-	Teaches string            // one sentence on the behavior demonstrated
-	AWS     string            // relevant AWS documentation, as "page: summary"
-	Regions []string          // defaults to DefaultRegions()
-	Nodes   int               // minimum number of nodes per Region
-	Not     map[string]string // skip reasons by backend name
-	Text    string
-	steps   []step
+	Name        string            // file name without the extension
+	Title       string            // one-line summary
+	Teaches     string            // one sentence on the behavior demonstrated
+	AWS         string            // relevant AWS documentation, as "page: summary"
+	Regions     []string          // defaults to DefaultRegions()
+	Nodes       int               // minimum number of nodes per Region
+	SkipReasons map[string]string // by backend name
+	Text        string
+	steps       []step
 
 	// Narrated reports whether the scenario has a "say" or "guess" line, which makes it a lesson.
 	Narrated bool

@@ -67,7 +67,7 @@ func TestLibraryMetadata(t *testing.T) {
 		if s.Title == "" || !strings.HasSuffix(s.Teaches, ".") || !strings.Contains(s.AWS, ": ") {
 			t.Errorf("%s: title %q, teaches %q, aws %q", s.Name, s.Title, s.Teaches, s.AWS)
 		}
-		if !slices.ContainsFunc(s.Parts(), func(p scenario.Part) bool { return p.Yours }) {
+		if !slices.ContainsFunc(s.Parts(), func(p scenario.Part) bool { return p.IsTask }) {
 			t.Errorf("%s has no task for the viewer", s.Name)
 		}
 	}
@@ -86,14 +86,14 @@ func TestLessons(t *testing.T) {
 			t.Errorf("%s has %d pages, want at most 8", name, len(parts))
 		}
 		for i, p := range parts {
-			if n := len(strings.Fields(p.Says)); n > 15 || p.Next == "" {
-				t.Errorf("%s: page %q has %d words and button label %q, want at most 15 words and a label", name, p.Says, n, p.Next)
+			if n := len(strings.Fields(p.Text)); n > 15 || p.ButtonLabel == "" {
+				t.Errorf("%s: page %q has %d words and button label %q, want at most 15 words and a label", name, p.Text, n, p.ButtonLabel)
 			}
-			if len(p.Answers) > 0 {
+			if len(p.Choices) > 0 {
 				asks++
 			}
-			if !p.Yours && len(p.Answers) == 0 && (len(p.Look) == 0 || i > 0 && len(p.Commands) == 0) {
-				t.Errorf("%s: page %q has no command or nothing to highlight", name, p.Says)
+			if !p.IsTask && len(p.Choices) == 0 && (len(p.Focus) == 0 || i > 0 && len(p.Commands) == 0) {
+				t.Errorf("%s: page %q has no command or nothing to highlight", name, p.Text)
 			}
 		}
 		if asks != 1 {

@@ -19,7 +19,7 @@ func SkipReason(s *Scenario, w world.World) string {
 
 // CheckBackend returns an error if backend w cannot run the scenario.
 func CheckBackend(s *Scenario, w world.World) error {
-	if reason, ok := s.Not[w.Name()]; ok {
+	if reason, ok := s.SkipReasons[w.Name()]; ok {
 		return errors.New(reason)
 	}
 	for _, region := range s.Regions {
@@ -32,7 +32,7 @@ func CheckBackend(s *Scenario, w world.World) error {
 		}
 	}
 	for _, f := range s.Needs() {
-		if err := w.Can(f); err != nil {
+		if err := w.Supports(f); err != nil {
 			return err
 		}
 	}

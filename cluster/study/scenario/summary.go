@@ -57,7 +57,7 @@ func (c *requestAction) fieldsOfInterest(operation string) []string {
 // summarize quotes the response's error, or the fields at paths. Without paths, it quotes KeyId.
 func summarize(region string, a world.Response, paths []string) *ResponseSummary {
 	if a.Code != "" {
-		return &ResponseSummary{Region: region, Text: strings.TrimSuffix(a.Code+": "+a.Text, ": "), Refused: true}
+		return &ResponseSummary{Region: region, Text: strings.TrimSuffix(a.Code+": "+a.Text, ": "), Rejected: true}
 	}
 	var out any
 	if json.Unmarshal(a.Output, &out) != nil {

@@ -34,7 +34,7 @@ func TestShownOutputIsPartOfResponse(t *testing.T) {
 
 func checkExcerpt(t *testing.T, step scenario.Step) {
 	t.Helper()
-	shown, response := step.Says.Text, step.Response
+	shown, response := step.Summary.Text, step.Response
 	if response.Code != "" {
 		if want := strings.TrimSuffix(response.Code+": "+response.Message, ": "); shown != want {
 			t.Errorf("line %d shows %q, want %q", step.Line, shown, want)
@@ -68,7 +68,7 @@ expect EncryptionAlgorithm = SYMMETRIC_DEFAULT`)
 		t.Fatal(err)
 	}
 	decrypt := func(o scenario.Options) string {
-		return scenario.Run(t.Context(), s, simulated(t, s, 1), io.Discard, o).Steps[2].Says.Text
+		return scenario.Run(t.Context(), s, simulated(t, s, 1), io.Discard, o).Steps[2].Summary.Text
 	}
 	if got, want := decrypt(scenario.Options{Responses: true}), "Plaintext: \"aGVsbG8=\"\nEncryptionAlgorithm: \"SYMMETRIC_DEFAULT\""; got != want {
 		t.Errorf("with responses: got %q, want %q", got, want)
@@ -84,9 +84,9 @@ func TestLibraryTerms(t *testing.T) {
 	for _, s := range library(t) {
 		texts := []string{s.Title, s.Teaches, s.AWS}
 		for _, p := range s.Parts() {
-			texts = append(append(texts, p.Says, p.Next, p.Because), p.Answers...)
-			if len(p.Answers) > 0 && p.Because == "" {
-				t.Errorf("%s: question %q has no `because` line", s.Name, p.Says)
+			texts = append(append(texts, p.Text, p.ButtonLabel, p.Explanation), p.Choices...)
+			if len(p.Choices) > 0 && p.Explanation == "" {
+				t.Errorf("%s: question %q has no `because` line", s.Name, p.Text)
 			}
 		}
 		if found := paraphrase.FindAllString(strings.Join(texts, "\n"), -1); found != nil {

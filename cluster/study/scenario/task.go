@@ -36,7 +36,7 @@ func (t *taskAction) run(ctx context.Context, r *runner) error {
 	if _, test := r.audience.(noAudience); test && ok {
 		return &mismatchError{want: "the task's condition to be false before its steps run", got: got}
 	}
-	for ; !ok && err == nil && !r.audience.Helped(); ok, _, err = t.until.holds(ctx, r) {
+	for ; !ok && err == nil && !r.audience.ShouldDoTask(); ok, _, err = t.until.holds(ctx, r) {
 		if err := r.sleep(ctx, taskPollInterval); err != nil {
 			return err
 		}

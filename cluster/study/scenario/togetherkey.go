@@ -74,7 +74,7 @@ func (t *togetherAction) checkModeled(ctx context.Context, r *runner, k *startin
 		return err
 	}
 	describe := modelcheck.Call{Region: k.Primary, Operation: "DescribeKey"} // any question returns the Region time
-	clock, err := k.source.Authorize(ctx, k.Primary, t.question(k, describe, k.Primary, true))
+	clock, err := k.source.Authorize(ctx, k.Primary, t.accessQuery(k, describe, k.Primary, true))
 	if err != nil {
 		return err
 	}
@@ -216,7 +216,7 @@ func (k *startingKey) importCall(region string, m adminapi.Material) modelcheck.
 // authorizer returns a [modelcheck.Config.Authorize] that asks the backend's Regions, and calls fail if it cannot.
 func (t *togetherAction) authorizer(ctx context.Context, k *startingKey, fail func(error)) modelcheck.Authorizer {
 	return func(c modelcheck.Call, in string, primary bool) error {
-		q := t.question(k, c, in, primary)
+		q := t.accessQuery(k, c, in, primary)
 		if q.Key == "" { // IAM alone decides, in any Region
 			in = k.Primary
 		} else if k.members[in] == nil { // the primary stands in for a replica that the block creates
@@ -234,8 +234,8 @@ func (t *togetherAction) authorizer(ctx context.Context, k *startingKey, fail fu
 	}
 }
 
-// question asks whether the block's caller may make c, in its own Region or its target.
-func (t *togetherAction) question(k *startingKey, c modelcheck.Call, in string, primary bool) adminapi.Question {
+// accessQuery returns a query whether the block's caller may make c, in its own Region or its target.
+func (t *togetherAction) accessQuery(k *startingKey, c modelcheck.Call, in string, primary bool) adminapi.Question {
 	q := adminapi.Question{Principal: t.caller, Action: "kms:" + c.Operation, Key: k.id}
 	if !isRole(t.caller) {
 		q.Principal = "arn:" + arn.PartitionOf(in) + ":iam::" + k.Account + ":root"

@@ -181,7 +181,7 @@ expect outcome ok, ok => Enabled REPLICA next imported, Enabled PRIMARY next imp
 	}
 }
 
-func TestBlockIsRefused(t *testing.T) {
+func TestBlockIsRejected(t *testing.T) {
 	const (
 		deleteReplica = "in eu-west-1 ScheduleKeyDeletion KeyId=$k"
 		replicate     = "in us-east-1 ReplicateKey KeyId=$k ReplicaRegion=ap-southeast-2"

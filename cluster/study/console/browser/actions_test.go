@@ -42,14 +42,14 @@ func (p *page) choose(opener, name string) {
 }
 
 // doubleClick sends both clicks of a double click. The second waits until settled is true, as a slow one would.
-func (p *page) doubleClick(selector, settled string) {
+func (p *page) doubleClick(selector, done string) {
 	p.Helper()
 	click := func(n int) {
 		p.until("click "+selector, fmt.Sprintf(`(document.querySelector(%q)?.dispatchEvent(
 			new MouseEvent('click', { bubbles: true, cancelable: true, detail: %d })) ?? null) !== null`, selector, n))
 	}
 	click(1)
-	p.until("the first click has had its effect", settled)
+	p.until("the first click has had its effect", done)
 	click(2)
 }
 
@@ -135,7 +135,7 @@ func TestBackOutOfALessonOffersLeave(t *testing.T) {
 	p, address := openView(t, "/requests", farRegion)
 	p.follow("nav", "Lessons", "in sync")
 	p.pressButton(title)
-	p.turnTo(4)
+	p.goToPage(4)
 	value[bool](p.page, `history.back() ?? true`)
 	p.waitText("h1", "Requests")
 	p.waitText("#page", title)
@@ -156,7 +156,7 @@ func (p *page) pressButton(label string) {
 func TestLessonIsVisibleInEveryView(t *testing.T) {
 	address := startServer(t, "serve", farRegion)
 	p := inspector{open(t, address+regionLossLesson, 1280, 800)}
-	p.turnTo(4)
+	p.goToPage(4)
 	p.waitText("#injected-faults", "Injected faults (2)")
 	if n := value[int](p.page, `document.querySelectorAll('#injected-faults button').length`); n > 0 {
 		t.Errorf("%d of the lesson's own faults can be removed", n)
@@ -181,7 +181,7 @@ func TestLessonIsVisibleInEveryView(t *testing.T) {
 
 func TestDoubleClickSendsOneRequest(t *testing.T) {
 	p, address := openView(t, "/nodes")
-	const answered = `/created|accepted|: r1/.test(document.getElementById('notice').textContent)`
+	const responded = `/created|accepted|: r1/.test(document.getElementById('notice').textContent)`
 	value[bool](p.page, `((send) => (globalThis.sent = [], globalThis.fetch = (url, init) => (sent.push(init?.body ?? ''), send(url, init)), true))(fetch)`)
 	wantOne := func(operation string) {
 		t.Helper()
@@ -190,14 +190,14 @@ func TestDoubleClickSendsOneRequest(t *testing.T) {
 			t.Errorf("the page sent %d %s requests, want one", n, operation)
 		}
 	}
-	p.doubleClick(`#play [aria-label="Create key"] button`, answered)
+	p.doubleClick(`#play [aria-label="Create key"] button`, responded)
 	wantOne("CreateKey")
 	p.until("the key can be replicated", `document.querySelector('#play [aria-label=Replicate] button').ariaDisabled === 'false'`)
 	p.doubleClick(`#play [aria-label=Replicate] button`, `document.getElementById('notice').textContent.includes('accepted')`)
 	wantOne("ReplicateKey")
 	p.kms("ListKeys", map[string]any{}, nil)
 	p.visit("requests", "Requests")
-	p.doubleClick("#view .again", answered)
+	p.doubleClick("#view .again", responded)
 	p.waitText("#injected-faults", "rule r1")
 	if got := injected(t, address); got != "request" {
 		t.Errorf("the faults are %q, want one rule", got)

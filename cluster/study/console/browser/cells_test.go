@@ -17,7 +17,7 @@ import (
 type kmsAPI func(p *page, call world.Call) world.Response
 
 // clusterAPI sends requests to a cluster, past the console.
-func clusterAPI(w *live.World) kmsAPI {
+func clusterAPI(w *live.Backend) kmsAPI {
 	return func(p *page, call world.Call) world.Response {
 		call.Agent = world.ProbeAgent
 		response, err := w.Call(p.Context(), call)

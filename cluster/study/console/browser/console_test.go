@@ -26,7 +26,7 @@ const (
 
 // startCluster starts an in-process cluster with a console. It has the default Regions unless some
 // are given.
-func startCluster(t *testing.T, nodes int, regions ...string) (w *live.World, data layout.Dir) {
+func startCluster(t *testing.T, nodes int, regions ...string) (w *live.Backend, data layout.Dir) {
 	t.Helper()
 	w, err := live.InProcess(t.Context(), live.Options{Nodes: nodes, Regions: regions, Console: func(ctx context.Context, dir layout.Dir, program process.Program) http.Handler {
 		data = dir
@@ -165,14 +165,14 @@ func TestLostDisks(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	lose := func(node, says, advice string) {
+	lose := func(node, text, advice string) {
 		if err := os.RemoveAll(string(data.Node(node))); err != nil {
 			t.Fatal(err)
 		}
-		p.waitText(`#sentence`, says)
+		p.waitText(`#sentence`, text)
 		p.waitText(`.advice`, advice)
 		p.until("nothing offers to start it", `![...document.querySelectorAll('button')].some((e) => e.textContent.startsWith('Start'))`)
-		p.accessible(says)
+		p.accessible(text)
 		p.screenshot(node)
 	}
 	kill(east + "/1")

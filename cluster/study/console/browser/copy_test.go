@@ -25,7 +25,7 @@ func cellOf(region, key string) string {
 }
 
 // tryCopy presses one of the buttons after "Your actions", and returns what it has copied, or else why it has not.
-func (p *page) tryCopy(label string) (text, refusal string) {
+func (p *page) tryCopy(label string) (text, rejection string) {
 	p.Helper()
 	p.until("the last action has ended", noneIsBusy)
 	value[bool](p, `(globalThis.copied = '', navigator.clipboard.writeText = (text) => { globalThis.copied = text; }, true)`)
@@ -40,17 +40,17 @@ func (p *page) tryCopy(label string) (text, refusal string) {
 }
 
 // runCopies runs both copies of the session on its own cluster, and returns the scenario or the refusal.
-func (p *page) runCopies(address string) (story, refusal string) {
+func (p *page) runCopies(address string) (scenarioText, rejection string) {
 	p.Helper()
-	if story, refusal = p.tryCopy(asScenario); refusal != "" {
-		return "", refusal
+	if scenarioText, rejection = p.tryCopy(asScenario); rejection != "" {
+		return "", rejection
 	}
-	commands, refusal := p.tryCopy(asCommands)
-	if refusal != "" {
-		return "", refusal
+	commands, rejection := p.tryCopy(asCommands)
+	if rejection != "" {
+		return "", rejection
 	}
-	p.Logf("the scenario:\n%s", story)
-	paste(p.T, "set -e\ncat >s.txt <<'END'\n"+story+"END\nmeridian scenario run s.txt")
+	p.Logf("the scenario:\n%s", scenarioText)
+	paste(p.T, "set -e\ncat >s.txt <<'END'\n"+scenarioText+"END\nmeridian scenario run s.txt")
 	if !strings.Contains(commands, address) {
 		p.Fatalf("the commands do not name their server:\n%s", commands)
 	}
@@ -58,16 +58,16 @@ func (p *page) runCopies(address string) (story, refusal string) {
 		p.Skip("the commands need the AWS CLI")
 	}
 	paste(p.T, commands)
-	return story, ""
+	return scenarioText, ""
 }
 
-func (p *page) wantCopiesRun(address string) (story string) {
+func (p *page) wantCopiesRun(address string) (scenarioText string) {
 	p.Helper()
-	story, refusal := p.runCopies(address)
-	if refusal != "" {
-		p.Fatal(refusal)
+	scenarioText, rejection := p.runCopies(address)
+	if rejection != "" {
+		p.Fatal(rejection)
 	}
-	return story
+	return scenarioText
 }
 
 // paste feeds text to a shell in an empty directory, which has no credentials and knows of no server.
@@ -101,10 +101,10 @@ func (p *page) createKeyOnTheMap() (key string) {
 
 func TestCopiesRepeatTheSession(t *testing.T) {
 	p, address := openView(t, "/overview")
-	doomed := p.replicatedKey(address)
-	p.kmsIn(west, "ScheduleKeyDeletion", map[string]any{"KeyId": doomed}, nil)
-	p.choose(cellOf(east, doomed)+" .bead", "Disable it")
-	p.waitText(cellOf(east, doomed), "Disabled")
+	deleted := p.replicatedKey(address)
+	p.kmsIn(west, "ScheduleKeyDeletion", map[string]any{"KeyId": deleted}, nil)
+	p.choose(cellOf(east, deleted)+" .bead", "Disable it")
+	p.waitText(cellOf(east, deleted), "Disabled")
 
 	key := p.createKeyOnTheMap()
 	p.click(cellOf(west, key) + " .here")
@@ -118,13 +118,13 @@ func TestCopiesRepeatTheSession(t *testing.T) {
 	p.waitText(cellOf(west, key), "primary")
 	control(t, address, "POST /converge")
 
-	story := p.wantCopiesRun(address)
+	scenarioText := p.wantCopiesRun(address)
 	for _, want := range []string{"partition us-east-1 eu-west-1", "wait until eu-west-1 $k2 is Enabled PRIMARY"} {
-		if !strings.Contains(story, want) {
+		if !strings.Contains(scenarioText, want) {
 			t.Errorf("the scenario lacks %q", want)
 		}
 	}
-	paste(t, fmt.Sprintf("cat >s.txt <<'END'\n%sEND\nAWS_ENDPOINT_URL=%s meridian scenario run s.txt --world cluster", story, address))
+	paste(t, fmt.Sprintf("cat >s.txt <<'END'\n%sEND\nAWS_ENDPOINT_URL=%s meridian scenario run s.txt --world cluster", scenarioText, address))
 	p.until("three keys have moved to eu-west-1", `state.keys.rows.filter((r) => r.primary === 'eu-west-1').length === 3`)
 }
 
@@ -138,7 +138,7 @@ func TestCopiesOfSessionsWithNodeFaults(t *testing.T) {
 	p.waitText(cellOf(west, key), "Disabled")
 	p.pressButton("Start us-east-1")
 	p.waitText("#sentence", "All Regions are in sync.")
-	if story := p.wantCopiesRun(address); !strings.Contains(story, "in us-east-1 CreateKey") {
+	if scenarioText := p.wantCopiesRun(address); !strings.Contains(scenarioText, "in us-east-1 CreateKey") {
 		t.Error("the copy does not create the key in its primary Region")
 	}
 
@@ -149,8 +149,8 @@ func TestCopiesOfSessionsWithNodeFaults(t *testing.T) {
 	p.until("the rotation has begun", `state.deed?.output && `+noneIsBusy)
 	p.click(link("Heal"))
 	p.waitText("#sentence", "All Regions are in sync.")
-	story := p.wantCopiesRun(address)
-	if heals := story[strings.Index(story, "heal "):strings.LastIndex(story, "heal ")]; strings.Contains(heals, "wait") {
+	scenarioText := p.wantCopiesRun(address)
+	if heals := scenarioText[strings.Index(scenarioText, "heal "):strings.LastIndex(scenarioText, "heal ")]; strings.Contains(heals, "wait") {
 		t.Error("the copy waits between the heals of one click")
 	}
 }
@@ -161,16 +161,16 @@ func TestCopyNamesAChangeThatTheMapDidNotMake(t *testing.T) {
 	p.click(cellOf(west, key) + " .here")
 	p.waitText(cellOf(west, key)+" .bead", "replica")
 	p.kmsIn(west, "ScheduleKeyDeletion", map[string]any{"KeyId": key}, nil)
-	if text, refusal := p.tryCopy(asCommands); !strings.Contains(refusal, west+" "+key+" is PendingDeletion") {
-		t.Fatalf("the refusal is %q, and the copy:\n%s", refusal, text)
+	if text, rejection := p.tryCopy(asCommands); !strings.Contains(rejection, west+" "+key+" is PendingDeletion") {
+		t.Fatalf("the refusal is %q, and the copy:\n%s", rejection, text)
 	}
 	p.audit("refused")
 
 	p.pressButton("Clear")
 	p.choose(cellOf(east, key)+" .bead", "Disable it")
 	p.waitText(cellOf(east, key), "Disabled")
-	if _, refusal := p.tryCopy(asScenario); refusal != "" {
-		t.Errorf("after Clear: %s", refusal)
+	if _, rejection := p.tryCopy(asScenario); rejection != "" {
+		t.Errorf("after Clear: %s", rejection)
 	}
 }
 
@@ -188,7 +188,7 @@ func TestRandomSessionsOnTheMap(t *testing.T) {
 	sessions := sizetest.Budget(t, 2)
 	address, _ := startBinary(t, "up", []string{east, west, farRegion}, 3)
 	p := inspector{open(t, address+"/_meridian/#/overview", 1280, 800)}
-	refused := 0
+	rejected := 0
 	for seed := range uint64(sessions) {
 		random := rand.New(rand.NewPCG(seed, 0))
 		key := p.createKeyOnTheMap()
@@ -199,14 +199,14 @@ func TestRandomSessionsOnTheMap(t *testing.T) {
 			p.until("the action has ended", noneIsBusy)
 			value[bool](p.page, `new Promise((drawn) => setTimeout(() => requestAnimationFrame(() => drawn(true)), state.menu ? 0 : 1000))`)
 		}
-		if _, refusal := p.runCopies(address); refusal != "" {
-			t.Logf("seed %d: %s", seed, refusal)
-			refused++
+		if _, rejection := p.runCopies(address); rejection != "" {
+			t.Logf("seed %d: %s", seed, rejection)
+			rejected++
 		}
 		paste(t, "meridian --endpoint "+address+" heal --all")
 		p.waitText("#sentence", "All Regions are in sync.")
 		p.pressButton("Clear")
 		value[bool](p.page, `(state.deed = null, true)`)
 	}
-	t.Logf("%d of %d sessions were refused", refused, sessions)
+	t.Logf("%d of %d sessions were refused", rejected, sessions)
 }

@@ -18,8 +18,8 @@ import (
 
 // The tests in this file check that the console keeps the user's requests, keys and faults apart from similar ones.
 
-// ask posts to a route of the page's API.
-func (p *page) ask(route string) {
+// sendRequest posts to a route of the page's API.
+func (p *page) sendRequest(route string) {
 	p.Helper()
 	value[bool](p, fmt.Sprintf(`import('/_meridian/console/acts.js').then(({ ask }) => ask(%q, {})).then(() => true)`, route))
 }
@@ -62,7 +62,7 @@ func TestCallerOfARequestThatARuleFailed(t *testing.T) {
 func TestLessonTellsItsNodesFromTheUsers(t *testing.T) {
 	address, _ := startBinary(t, "up", []string{east, west, farRegion}, 3, "--election-timeout", "3s")
 	p := inspector{open(t, address+"/_meridian/?story=what-would-be-lost", 1280, 800)}
-	p.turnTo(0)
+	p.goToPage(0)
 	var killed struct{ Nodes []string }
 	if err := json.Unmarshal(control(t, address, `POST /nodes/kill {"nodes": ["us-east-1/follower"]}`), &killed); err != nil {
 		t.Fatal(err)
@@ -77,7 +77,7 @@ func TestLessonTellsItsNodesFromTheUsers(t *testing.T) {
 	})
 
 	for page := 1; !strings.Contains(string(control(t, address, "GET /faults")), "us-east-1 is stopped"); page++ {
-		p.ask(fmt.Sprint("next?part=", page))
+		p.sendRequest(fmt.Sprint("next?part=", page))
 		p.until("the page has run", fmt.Sprintf(`state.lesson.at === %d && state.lesson.waits`, page))
 	}
 	p.waitText("#injected-faults", "us-east-1 is stopped")
@@ -89,7 +89,7 @@ func TestLessonTellsItsNodesFromTheUsers(t *testing.T) {
 		}
 	})
 
-	p.ask("leave")
+	p.sendRequest("leave")
 	if faults := string(control(t, address, "GET /faults")); !strings.Contains(faults, follower+" is stopped") {
 		t.Errorf("%s runs after the lesson; the faults are %s", follower, faults)
 	}
@@ -110,8 +110,8 @@ func TestLessonBesideTheUsersPartition(t *testing.T) {
 
 	const play = `import('/_meridian/console/tell.js').then(({ play }) => play('what-would-be-lost')).then(() => true)`
 	value[bool](p.page, play)
-	p.turnTo(0)
-	p.ask("next?part=99")
+	p.goToPage(0)
+	p.sendRequest("next?part=99")
 	p.until("the lesson has ended", `!state.lesson.playing`)
 	if verdict := value[string](p.page, `state.lesson.verdict + ' ' + state.lesson.reason`); !strings.HasPrefix(verdict, "passed") {
 		t.Fatalf("the lesson has %s", verdict)
@@ -173,7 +173,7 @@ func TestListsFilterByAliasAndCapitals(t *testing.T) {
 	}
 }
 
-func TestHistorySaysThatItDroppedEntries(t *testing.T) {
+func TestHistoryReportsThatItDroppedEntries(t *testing.T) {
 	p, address := openView(t, "/overview")
 	key := p.createKey()
 	p.load(address + "/_meridian/#" + key)

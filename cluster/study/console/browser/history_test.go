@@ -121,7 +121,7 @@ func createKeyAt(t *testing.T, url string) string {
 	return body.KeyMetadata.KeyID
 }
 
-func TestHistorySaysThatItStartsOver(t *testing.T) {
+func TestHistoryReportsThatItStartsOver(t *testing.T) {
 	w, err := live.InProcess(t.Context(), live.Options{Regions: []string{"us-east-1"}, Console: console.New})
 	if err != nil {
 		t.Fatal(err)

@@ -102,24 +102,24 @@ func lessons(t *testing.T, v visit, address string, api kmsAPI) {
 		p.use(v, `#next`, kb.Enter) // opens the next lesson
 		p.until(name+" begins", fmt.Sprintf(`state.lesson.name === %q && !state.coming`, name))
 		for n, part := range s.Parts() {
-			p.waitText(`#sentence`, part.Says)
+			p.waitText(`#sentence`, part.Text)
 			if !v.keyboard { // keyboard runs deliberately outpace the scenario
 				p.until("its step is played", `state.lesson.at >= state.step && state.lesson.waits || !state.lesson.playing`)
 			}
 			if showsKeys && !v.keyboard {
 				cells.check(fmt.Sprintf("step %d of %s", n+1, name))
 			}
-			if n == 0 || len(part.Answers) > 0 || part.Yours {
+			if n == 0 || len(part.Choices) > 0 || part.IsTask {
 				p.screenshot(fmt.Sprint(name, "-", n+1))
 			}
 			if i == 0 && !v.quick {
-				p.accessible(part.Says)
+				p.accessible(part.Text)
 			}
 			p.checkOnePrimaryButton()
 			switch {
-			case len(part.Answers) > 0:
+			case len(part.Choices) > 0:
 				p.use(v, fmt.Sprintf(`#guesses button:nth-child(%d)`, 1+i%3), fmt.Sprint(1+i%3))
-			case part.Yours:
+			case part.IsTask:
 				p.use(v, `#stage .main`, "")
 			default:
 				p.use(v, `#next`, kb.ArrowRight)

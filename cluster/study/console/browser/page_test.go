@@ -134,9 +134,9 @@ func (p *page) do(what string, actions ...chromedp.Action) {
 	defer cancel()
 	if err := chromedp.Run(ctx, actions...); err != nil {
 		p.screenshot("failed")
-		var says string
-		_ = chromedp.Run(p.ctx, chromedp.Evaluate(`const { deed, step, back, over, lesson: { at, waits, playing, steps } = {} } = globalThis.state ?? {}; (document.getElementById('tell') ?? document.body).innerText + JSON.stringify({ deed, step, back, over, at, waits, playing, last: steps?.at(-1), focus: document.activeElement.outerHTML.slice(0, 200) })`, &says))
-		p.Fatalf("%s: %v\nThe page says:\n%s", what, err, says)
+		var text string
+		_ = chromedp.Run(p.ctx, chromedp.Evaluate(`const { deed, step, back, over, lesson: { at, waits, playing, steps } = {} } = globalThis.state ?? {}; (document.getElementById('tell') ?? document.body).innerText + JSON.stringify({ deed, step, back, over, at, waits, playing, last: steps?.at(-1), focus: document.activeElement.outerHTML.slice(0, 200) })`, &text))
+		p.Fatalf("%s: %v\nThe page says:\n%s", what, err, text)
 	}
 }
 

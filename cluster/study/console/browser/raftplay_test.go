@@ -120,8 +120,8 @@ func (p inspector) commitInSlowMotion(address string) {
 	}
 }
 
-// cutLabels evaluates to the visible labels that are partly scrolled out of view, or overflow their cell.
-const cutLabels = `[...document.querySelectorAll('#logs .canvas :is(.entry > span, .index, text)')].filter((label) => {
+// clippedLabels evaluates to the visible labels that are partly scrolled out of view, or overflow their cell.
+const clippedLabels = `[...document.querySelectorAll('#logs .canvas :is(.entry > span, .index, text)')].filter((label) => {
 	const box = label.getBoundingClientRect();
 	const inside = (other) => other.left <= box.left && box.right <= other.right + 1 && box.bottom <= other.bottom + 1;
 	const frames = [label.closest('.scroll'), label.closest('.entry')].filter(Boolean);
@@ -151,7 +151,7 @@ func TestPictureOfRotatedKeyAndLaterLesson(t *testing.T) {
 	}
 	for _, width := range []int64{390, 700, 1366} {
 		p.do("resize", chromedp.EmulateViewport(width, 768))
-		p.until(fmt.Sprintf("no label is cut at %d pixels", width), cutLabels+".length === 0")
+		p.until(fmt.Sprintf("no label is cut at %d pixels", width), clippedLabels+".length === 0")
 		p.until(fmt.Sprintf("no cell is blank at %d pixels", width), blankCells+".length === 0")
 	}
 

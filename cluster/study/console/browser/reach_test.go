@@ -38,7 +38,7 @@ func TestMenusFitTheWindow(t *testing.T) {
 
 func TestNextShowsTheNewSentence(t *testing.T) {
 	p := open(t, startServer(t, "serve", farRegion)+regionLossLesson, 390, 600)
-	p.turnTo(1)
+	p.goToPage(1)
 	p.until("the page is scrolled", `scrollTo(0, 10000) ?? scrollY > 100`)
 	p.click("#next")
 	p.waitText("#sentence", "During a partition")

@@ -15,7 +15,7 @@ import (
 )
 
 // createKeys creates n multi-Region keys, and replicates every tenth.
-func createKeys(t *testing.T, w *live.World, n int) []string {
+func createKeys(t *testing.T, w *live.Backend, n int) []string {
 	const clients = 50
 	ids := make([]string, n)
 	var wg sync.WaitGroup

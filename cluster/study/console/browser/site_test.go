@@ -42,9 +42,9 @@ func TestFirstVisit(t *testing.T) {
 	p.waitText(third, "not replicated yet")
 	p.click(`[aria-label="Heal the link between us-east-1 and ap-southeast-2"]`)
 	p.waitText(third+` .bead`, "replica")
-	text, refusal := p.tryCopy(asScenario)
-	if refusal != "" {
-		t.Fatal(refusal)
+	text, rejection := p.tryCopy(asScenario)
+	if rejection != "" {
+		t.Fatal(rejection)
 	}
 	s, err := scenario.Parse("copied", text)
 	if err != nil {

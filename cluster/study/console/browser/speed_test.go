@@ -61,11 +61,11 @@ func TestSpeed(t *testing.T) {
 	g.Wait()
 }
 
-func create(t *testing.T, w *live.World) string {
+func create(t *testing.T, w *live.Backend) string {
 	a, err := w.Call(t.Context(), world.Call{Region: east, Operation: "CreateKey", Input: json.RawMessage(`{"MultiRegion":true}`)})
-	var made struct{ KeyMetadata struct{ KeyId string } }
-	if err != nil || json.Unmarshal(a.Output, &made) != nil {
+	var created struct{ KeyMetadata struct{ KeyId string } }
+	if err != nil || json.Unmarshal(a.Output, &created) != nil {
 		t.Errorf("CreateKey = %s, %v; want a key's metadata", a.Text, err)
 	}
-	return made.KeyMetadata.KeyId
+	return created.KeyMetadata.KeyId
 }

@@ -59,8 +59,8 @@ func (p inspector) replicatedKey(address string) string {
 	return key
 }
 
-// turnTo plays the open lesson up to a page, counted from 0, and waits until its steps have run.
-func (p *page) turnTo(page int) {
+// goToPage plays the open lesson up to a page, counted from 0, and waits until its steps have run.
+func (p *page) goToPage(page int) {
 	p.Helper()
 	for n := 0; ; n++ {
 		p.until(fmt.Sprint("page ", n, " has run"), fmt.Sprintf(`state.lesson.at === %d && state.lesson.waits && !state.coming`, n))
@@ -83,16 +83,16 @@ func TestHistoryShowsTheMapOfEachEntry(t *testing.T) {
 		control(t, address, step[0])
 		p.waitText("#sentence", step[1])
 	}
-	for _, entry := range []struct{ says, shows string }{
+	for _, entry := range []struct{ text, shows string }{
 		{"is partitioned", "cut"},
 		{"is healed", ""},
 		{"is unavailable", "dark"},
 	} {
-		p.follow(".history ol", entry.says, entry.says)
-		p.until("the map of "+entry.says+" is drawn", `!document.querySelector('#stage.unknown')`)
+		p.follow(".history ol", entry.text, entry.text)
+		p.until("the map of "+entry.text+" is drawn", `!document.querySelector('#stage.unknown')`)
 		const marks = `[...document.querySelectorAll('.map .cut, .regions .dark')].map((e) => e.classList[0]).join()`
-		p.until(fmt.Sprintf("%q shows %q", entry.says, entry.shows), fmt.Sprintf("%s === %q", marks, entry.shows))
-		p.screenshot(entry.says)
+		p.until(fmt.Sprintf("%q shows %q", entry.text, entry.shows), fmt.Sprintf("%s === %q", marks, entry.shows))
+		p.screenshot(entry.text)
 		p.wantNoText(".records", west+"  "+west)
 		p.press("n")
 		p.waitText("#sentence", "in sync")
@@ -210,7 +210,7 @@ const regionLossLesson = "/_meridian/?story=what-would-be-lost"
 func TestLessonShowsEarlierMapsAfterAReload(t *testing.T) {
 	address := startServer(t, "serve", farRegion)
 	p := open(t, address+regionLossLesson, 1280, 800)
-	p.turnTo(4)
+	p.goToPage(4)
 	p.load(address + "/_meridian/#/lessons")
 	p.waitText("#sentence", "us-east-1 is down")
 	for range 3 {
@@ -228,7 +228,7 @@ func TestLessonShowsEarlierMapsAfterAReload(t *testing.T) {
 
 func TestTerraformLessonMatchesItsPicture(t *testing.T) {
 	p := open(t, startServer(t, "serve", farRegion)+"/_meridian/?story=terraform-gives-up-on-a-slow-replica", 1280, 800)
-	p.turnTo(1)
+	p.goToPage(1)
 	p.waitText("#sentence", "after two minutes")
 	p.waitText(".map li p", "1 key pending, due in ")
 	p.until("the advance follows the request", `state.lines.findIndex((l) => l.says.includes('clock')) > state.lines.findIndex((l) => l.says.includes('ReplicateKey'))`)

@@ -35,9 +35,9 @@ type Action struct {
 
 // ActionResult is the response to an [Action].
 type ActionResult struct {
-	Said   []string                  `json:"said"`
-	Output json.RawMessage           `json:"output,omitempty"` // KMS response of a "call" action
-	Says   *scenario.ResponseSummary `json:"says,omitempty"`   // excerpt of Output
+	Progress []string                  `json:"said"`
+	Output   json.RawMessage           `json:"output,omitempty"` // KMS response of a "call" action
+	Summary  *scenario.ResponseSummary `json:"says,omitempty"`   // excerpt of Output
 }
 
 // allowedOperations lists the KMS operations that an action may use. None reveals a secret or
@@ -92,7 +92,7 @@ func (h *Handler) act(ctx context.Context, c Cluster, body io.Reader) (any, erro
 		var resp world.Response
 		resp, err = c.Call(ctx, world.Call{Region: a.At[0], Account: a.Account, Operation: a.Call, Input: a.Input})
 		done.Output = resp.Output
-		done.Says = scenario.Summarize(a.At[0], a.Call, resp) // an excerpt of the response, for display
+		done.Summary = scenario.Summarize(a.At[0], a.Call, resp)
 		if err == nil && resp.Code != "" {
 			err = &adminapi.Fault{Code: resp.Code, Message: resp.Text}
 		}
@@ -114,6 +114,6 @@ func (h *Handler) act(ctx context.Context, c Cluster, body io.Reader) (any, erro
 			P:       a.P, // probability of a drop
 		})
 	}
-	done.Said = append([]string{}, c.Said()...) // the cluster's progress messages; [] in JSON if there are none
+	done.Progress = append([]string{}, c.Progress()...) // [] in JSON if there are none
 	return done, err
 }

@@ -36,8 +36,8 @@ type copyRequest struct {
 
 // copyResult has either the copy or the reason why there is none.
 type copyResult struct {
-	Text    string `json:"text,omitempty"`
-	Refusal string `json:"refusal,omitempty"`
+	Text      string `json:"text,omitempty"`
+	Rejection string `json:"refusal,omitempty"`
 }
 
 // copySession returns a copy of the session in body, once that has passed in the simulator.
@@ -52,12 +52,12 @@ func (h *Handler) copySession(ctx context.Context, body io.Reader) (copyResult, 
 			return copyResult{}, BadRequestError(fmt.Sprintf("Action %d is not a request to one Region.", i+1))
 		}
 		if c.Before == nil {
-			return copyResult{Refusal: "The cluster's state was unknown " + request.position(i) + "."}, nil
+			return copyResult{Rejection: "The cluster's state was unknown " + request.position(i) + "."}, nil
 		}
 		if row := c.Before.key(c.Key); row != nil && !canRecreate(row) {
 			const text = "Key %s is a %s key of account %s with the origin %s. A copy can create only symmetric keys " +
 				"of the default account."
-			return copyResult{Refusal: fmt.Sprintf(text, row.Key, row.Spec, row.Account, row.Origin)}, nil
+			return copyResult{Rejection: fmt.Sprintf(text, row.Key, row.Spec, row.Account, row.Origin)}, nil
 		}
 		ids = append(ids, c.Key)
 	}
@@ -66,23 +66,23 @@ func (h *Handler) copySession(ctx context.Context, body io.Reader) (copyResult, 
 		return copyResult{}, err
 	}
 	if request.Shell && request.Server != "" && !end.DevelopmentKeys {
-		return copyResult{Refusal: "The commands need the access key `test`, which this cluster rejects."}, nil
+		return copyResult{Rejection: "The commands need the access key `test`, which this cluster rejects."}, nil
 	}
 
 	r := newReplay(request.Clicks, end)
 	text, stepAt := r.scenario(end)
 	s, err := scenario.Parse("copy", text)
 	if err != nil {
-		return copyResult{Refusal: "The actions make no valid scenario: " + err.Error()}, nil
+		return copyResult{Rejection: "The actions make no valid scenario: " + err.Error()}, nil
 	}
 	// A result that depends on the pace would not repeat on real nodes, or in a shell.
 	for _, p := range []pace{{}, {pause: commandTime}, {lossDelay: resendTime}} {
-		report, err := rehearse(ctx, s, p)
+		report, err := simulate(ctx, s, p)
 		if err != nil {
 			return copyResult{}, err
 		}
 		if report.Verdict != scenario.Passed {
-			return copyResult{Refusal: r.withKeyIDs(request.refusal(&report, stepAt))}, nil
+			return copyResult{Rejection: r.withKeyIDs(request.rejection(&report, stepAt))}, nil
 		}
 	}
 	if request.Shell {
@@ -102,8 +102,8 @@ func (q *copyRequest) position(i int) string {
 	return "where you injected or removed a fault"
 }
 
-// refusal names the step at which a trial run failed.
-func (q *copyRequest) refusal(report *scenario.Report, stepAt map[int]step) string {
+// rejection names the step at which a trial run failed.
+func (q *copyRequest) rejection(report *scenario.Report, stepAt map[int]step) string {
 	i := slices.IndexFunc(report.Steps, func(s scenario.Step) bool { return !s.OK })
 	if i < 0 || report.Steps[i].Got == "" {
 		return "The simulator cannot run these actions: " + report.Reason + "."
@@ -156,51 +156,51 @@ type pace struct {
 	lossDelay time.Duration // if set, a link that would lose some messages delays all of them instead
 }
 
-// rehearse runs a scenario in a new simulation, as the editor does.
-func rehearse(ctx context.Context, s *scenario.Scenario, p pace) (scenario.Report, error) {
+// simulate runs a scenario in a new simulation, as the editor does.
+func simulate(ctx context.Context, s *scenario.Scenario, p pace) (scenario.Report, error) {
 	backend, err := virtual.New(virtual.Options{Seed: 1, Regions: s.Regions, Nodes: s.Nodes})
 	if err != nil {
 		return scenario.Report{}, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, draftTimeout)
 	defer cancel()
-	report := scenario.Run(yieldingContext{ctx}, s, pacedWorld{backend, p}, io.Discard, scenario.Options{})
+	report := scenario.Run(yieldingContext{ctx}, s, pacedBackend{backend, p}, io.Discard, scenario.Options{})
 	return report, errors.Join(ctx.Err(), backend.Close())
 }
 
-// pacedWorld is a simulation with a pace.
-type pacedWorld struct {
-	*virtual.World
+// pacedBackend is a simulation with a pace.
+type pacedBackend struct {
+	*virtual.Backend
 	pace
 }
 
 // wait ends early if ctx is done, which the caller's next call reports.
-func (w pacedWorld) wait(ctx context.Context) {
+func (w pacedBackend) wait(ctx context.Context) {
 	for end := w.Now() + w.pause; w.Now() < end; {
-		if w.Pass(ctx) != nil {
+		if w.RunInterval(ctx) != nil {
 			return
 		}
 	}
 }
 
-func (w pacedWorld) Call(ctx context.Context, c world.Call) (world.Response, error) {
+func (w pacedBackend) Call(ctx context.Context, c world.Call) (world.Response, error) {
 	if c.Agent != world.ProbeAgent {
 		w.wait(ctx)
 	}
-	return w.World.Call(ctx, c)
+	return w.Backend.Call(ctx, c)
 }
 
-func (w pacedWorld) Fault(ctx context.Context, f world.Fault) error {
+func (w pacedBackend) Fault(ctx context.Context, f world.Fault) error {
 	w.wait(ctx)
 	if f.Kind == world.Drop && f.P < 1 && w.lossDelay > 0 {
 		f.Kind = world.Delay
 		f.Latency = w.lossDelay
 		f.P = 0
 	}
-	return w.World.Fault(ctx, f)
+	return w.Backend.Fault(ctx, f)
 }
 
-func (w pacedWorld) Act(ctx context.Context, act world.Act, targets ...string) error {
+func (w pacedBackend) Act(ctx context.Context, act world.Act, targets ...string) error {
 	w.wait(ctx)
-	return w.World.Act(ctx, act, targets...)
+	return w.Backend.Act(ctx, act, targets...)
 }

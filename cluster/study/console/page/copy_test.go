@@ -28,11 +28,11 @@ type unimplemented struct{ Cluster }
 
 // simulated is a cluster with what a session on the map needs.
 type simulated struct {
-	*virtual.World
+	*virtual.Backend
 	unimplemented // deeper than World, whose methods therefore win
 }
 
-func (simulated) Said() []string { return nil }
+func (simulated) Progress() []string { return nil }
 
 func (simulated) Events() (*History, error) { return NewHistory(1), nil }
 
@@ -56,7 +56,7 @@ func newMapUser(t *testing.T, seed uint64) *mapUser {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = w.Close() })
-	u := &mapUser{T: t, cluster: simulated{World: w}}
+	u := &mapUser{T: t, cluster: simulated{Backend: w}}
 	u.h = New(t.Context(), new(sync.Mutex), func() (Cluster, error) { return u.cluster, nil })
 	return u
 }
@@ -69,7 +69,7 @@ func (u *mapUser) post(route string, body any) (any, error) {
 // elsewhere performs an action that the session does not record, and returns the ID of the key that it creates.
 func (u *mapUser) elsewhere(a Action) (created string, _ error) {
 	result, err := u.post("act", a)
-	pacedWorld{u.cluster.World, pace{pause: time.Second}}.wait(u.Context())
+	pacedBackend{u.cluster.Backend, pace{pause: time.Second}}.wait(u.Context())
 	var output struct{ KeyMetadata struct{ KeyId string } }
 	_ = json.Unmarshal(result.(ActionResult).Output, &output)
 	return output.KeyMetadata.KeyId, err
@@ -142,11 +142,11 @@ wait until us-east-1 $k1 is Enabled PRIMARY within 120s
 wait until converged within 120s
 `
 	if got := u.copy(false); got.Text != want {
-		t.Errorf("the copy is\n%s%s\nwant\n%s", got.Text, got.Refusal, want)
+		t.Errorf("the copy is\n%s%s\nwant\n%s", got.Text, got.Rejection, want)
 	}
 }
 
-func TestCopyRefusesAChangeThatTheMapDidNotMake(t *testing.T) {
+func TestCopyRejectsAChangeThatTheMapDidNotMake(t *testing.T) {
 	u := newMapUser(t, 2)
 	key := u.click("", call(east, "CreateKey", ""))
 	_, _ = u.elsewhere(call(east, "ReplicateKey", key, "ReplicaRegion", west))
@@ -154,13 +154,13 @@ func TestCopyRefusesAChangeThatTheMapDidNotMake(t *testing.T) {
 	for _, shell := range []bool{false, true} {
 		got := u.copy(shell)
 		want := "`wait until eu-west-1 " + key + " is Enabled REPLICA within 120s` fails at your UpdatePrimaryRegion"
-		if got.Text != "" || !strings.Contains(got.Refusal, want) {
+		if got.Text != "" || !strings.Contains(got.Rejection, want) {
 			t.Errorf("the result is %+v, want only a refusal with %q", got, want)
 		}
 	}
 }
 
-func TestCopyRefusesAKeyThatItCannotCreate(t *testing.T) {
+func TestCopyRejectsAKeyThatItCannotCreate(t *testing.T) {
 	for _, other := range []struct{ account, input string }{
 		{"111122223333", `{"MultiRegion": true}`},
 		{"", `{"MultiRegion": true, "KeySpec": "ECC_NIST_P256", "KeyUsage": "SIGN_VERIFY"}`},
@@ -172,29 +172,29 @@ func TestCopyRefusesAKeyThatItCannotCreate(t *testing.T) {
 		replicate := call(east, "ReplicateKey", key, "ReplicaRegion", west)
 		replicate.Account = other.account
 		u.click(key, replicate)
-		if got := u.copy(false); got.Text != "" || !strings.Contains(got.Refusal, "only symmetric keys") {
+		if got := u.copy(false); got.Text != "" || !strings.Contains(got.Rejection, "only symmetric keys") {
 			t.Errorf("for %v, the result is %+v, want a refusal", other, got)
 		}
 	}
 }
 
 // With 33% loss, the primary may learn late that the replica is Enabled, and then rejects the move.
-func TestCopyRefusesARaceOnALossyLink(t *testing.T) {
+func TestCopyRejectsARaceOnALossyLink(t *testing.T) {
 	u := newMapUser(t, 309)
 	random := rand.New(rand.NewPCG(209, 0))
 	u.click("", call(east, "CreateKey", ""))
 	for range 12 {
 		u.clickAtRandom(random)
 	}
-	if got := u.copy(false); !strings.Contains(got.Refusal, "UpdatePrimaryRegion") {
+	if got := u.copy(false); !strings.Contains(got.Rejection, "UpdatePrimaryRegion") {
 		t.Errorf("the result is %+v, want a refusal at the move", got)
 	}
 }
 
 // A copy that passes with one seed must also pass with another.
-func TestRandomSessionsAreCopiedOrRefused(t *testing.T) {
+func TestRandomSessionsAreCopiedOrRejected(t *testing.T) {
 	sessions := sizetest.Budget(t, 25)
-	refused := 0
+	rejected := 0
 	for seed := range uint64(sessions) {
 		u := newMapUser(t, 100+seed)
 		random := rand.New(rand.NewPCG(seed, 0))
@@ -203,9 +203,9 @@ func TestRandomSessionsAreCopiedOrRefused(t *testing.T) {
 			u.clickAtRandom(random)
 		}
 		copied := u.copy(false)
-		if copied.Refusal != "" {
-			t.Logf("seed %d: %s", seed, copied.Refusal)
-			refused++
+		if copied.Rejection != "" {
+			t.Logf("seed %d: %s", seed, copied.Rejection)
+			rejected++
 			continue
 		}
 		s, err := scenario.Parse("copy", copied.Text)
@@ -213,13 +213,13 @@ func TestRandomSessionsAreCopiedOrRefused(t *testing.T) {
 			t.Fatal(err)
 		}
 		var transcript strings.Builder
-		report := scenario.Run(t.Context(), s, u.cluster.World, &transcript, scenario.Options{})
+		report := scenario.Run(t.Context(), s, u.cluster.Backend, &transcript, scenario.Options{})
 		if report.Verdict != scenario.Passed {
 			t.Errorf("seed %d: the copy fails on the session's own cluster:\n%s", seed, &transcript)
 		}
 	}
-	t.Logf("%d of %d sessions were refused", refused, sessions)
-	if refused == sessions {
+	t.Logf("%d of %d sessions were refused", rejected, sessions)
+	if rejected == sessions {
 		t.Error("no session was copied")
 	}
 }

@@ -45,10 +45,10 @@ func (f *Feed) Add(entry any) {
 
 // FeedDelta holds the entries of a [Feed] that a client lacks.
 type FeedDelta struct {
-	Whole  bool              `json:"whole"` // List replaces the client's entries instead of extending them
-	List   []json.RawMessage `json:"list"`
-	Source string            `json:"source,omitempty"` // see Feed.Source; set only with Whole
-	// Dropped means that older entries than those of List are gone. It is set only with Whole.
+	Replace bool              `json:"whole"` // List replaces the client's entries instead of extending them
+	List    []json.RawMessage `json:"list"`
+	Source  string            `json:"source,omitempty"` // see Feed.Source; set only with Replace
+	// Dropped means that older entries than those of List are gone. It is set only with Replace.
 	Dropped bool `json:"dropped,omitempty"`
 }
 
@@ -62,7 +62,7 @@ func (f *Feed) since(mark string) Update {
 	if now.Mark == mark {
 		return now
 	}
-	more := FeedDelta{Whole: true, List: append([]json.RawMessage{}, f.list[max(0, len(f.list)-f.limit):]...)}
+	more := FeedDelta{Replace: true, List: append([]json.RawMessage{}, f.list[max(0, len(f.list)-f.limit):]...)}
 	more.Source = f.Source
 	more.Dropped = end > len(more.List)
 	if id, n, _ := strings.Cut(mark, "."); id == f.id {

@@ -35,8 +35,8 @@ const (
 // simulation. The handler opens it anew for each request.
 type Cluster interface {
 	world.World
-	// Said returns the progress messages that the cluster has logged since it was opened.
-	Said() []string
+	// Progress returns the progress messages that the cluster has logged since it was opened.
+	Progress() []string
 
 	RegionTime() int64 // the cluster's adjustable clock, in Unix milliseconds
 	Status(context.Context) (view.Status, error)
@@ -61,10 +61,10 @@ type Cluster interface {
 	Records(ctx context.Context, request string, show func(*audit.Record) error) error
 	Explain(ctx context.Context, region string, q adminapi.Question) (adminapi.ExplainResponse, error)
 
-	// Offers lists the built-in scenarios. Stage returns a backend for a scenario, or the reason why it cannot
+	// Offers lists the built-in scenarios. OpenBackend returns a backend for a scenario, or the reason why it cannot
 	// start now.
 	Offers() ([]lesson.Offer, error)
-	Stage(s *scenario.Scenario) (world.World, error)
+	OpenBackend(s *scenario.Scenario) (world.World, error)
 }
 
 // A FaultRecorder is a Cluster that knows when its faults began and ended. For other clusters, the
@@ -103,9 +103,9 @@ type Handler struct {
 	health     *Feed      // Health samples
 	snapshots  *Snapshots // earlier cluster statuses
 	lastStatus atomic.Pointer[view.Status]
-	// eventsAskedAt is when a client last asked for the history, which costs a pass over all Regions' logs.
-	eventsAskedAt atomic.Pointer[time.Time]
-	draftMu       sync.Mutex // held while a scenario from the editor runs
+	// eventsRequestedAt is when a client last asked for the history, which costs a pass over all Regions' logs.
+	eventsRequestedAt atomic.Pointer[time.Time]
+	draftMu           sync.Mutex // held while a scenario from the editor runs
 }
 
 // New returns a Handler that works until ctx is canceled. For each request, the handler calls open
@@ -114,7 +114,7 @@ func New(ctx context.Context, lock sync.Locker, open func() (Cluster, error)) *H
 	h := &Handler{Lessons: lesson.NewPlayer(lock), lock: lock, open: open}
 	h.Reset()
 	part := func(name string, every time.Duration, fn func(context.Context, Cluster) (any, error)) *Part {
-		return &Part{Name: name, Every: every, Ask: func(ctx context.Context) (any, error) {
+		return &Part{Name: name, Interval: every, Fetch: func(ctx context.Context) (any, error) {
 			return withCluster(h, func(c Cluster) (any, error) { return fn(ctx, c) })
 		}}
 	}
@@ -122,7 +122,7 @@ func New(ctx context.Context, lock sync.Locker, open func() (Cluster, error)) *H
 		part("status", 500*time.Millisecond, h.status),
 		part("keys", time.Second, func(ctx context.Context, c Cluster) (any, error) { return c.Keys(ctx, 0) }),
 		part("events", 300*time.Millisecond, func(_ context.Context, c Cluster) (any, error) {
-			h.eventsAskedAt.Store(new(time.Now()))
+			h.eventsRequestedAt.Store(new(time.Now()))
 			history, err := c.Events()
 			if err != nil {
 				return nil, err
@@ -130,7 +130,7 @@ func New(ctx context.Context, lock sync.Locker, open func() (Cluster, error)) *H
 			return history.Feed, nil
 		}),
 		part("pulse", time.Second, h.probeHealth),
-		{Name: "lesson", Every: 300 * time.Millisecond, Ask: func(context.Context) (any, error) {
+		{Name: "lesson", Interval: 300 * time.Millisecond, Fetch: func(context.Context) (any, error) {
 			return h.Lessons.State(), nil
 		}},
 	}}
@@ -183,7 +183,7 @@ func (h *Handler) Handle(ctx context.Context, name string, q url.Values, body io
 		defer h.Expire() // drops the cached state, so that the next poll shows the change
 		part, err := strconv.Atoi(q.Get("part"))
 		if err != nil {
-			part = h.Lessons.State().At + 1
+			part = h.Lessons.State().PartIndex + 1
 		}
 		h.Lessons.Next(part)
 		return nil, nil
@@ -248,7 +248,7 @@ func decodeBody[T any](body io.Reader) (v T, err error) {
 func (h *Handler) Play(s *scenario.Scenario) error {
 	defer h.Expire()
 	return h.Lessons.Play(h.ctx, s, func() (world.World, error) {
-		return withCluster(h, func(c Cluster) (world.World, error) { return c.Stage(s) })
+		return withCluster(h, func(c Cluster) (world.World, error) { return c.OpenBackend(s) })
 	})
 }
 
@@ -265,7 +265,7 @@ func (h *Handler) status(ctx context.Context, c Cluster) (any, error) {
 	for _, r := range s.Regions {
 		now.Places[r.Region] = plain.Place(r.Region)
 	}
-	if askedAt := h.eventsAskedAt.Load(); askedAt != nil && time.Since(*askedAt) < fetchTimeout {
+	if requestedAt := h.eventsRequestedAt.Load(); requestedAt != nil && time.Since(*requestedAt) < fetchTimeout {
 		recordOutages(ctx, c, s, polledAt)
 	}
 	h.lastStatus.Store(&s)

@@ -13,25 +13,25 @@ import (
 	"github.com/meridian-kms/meridian/cluster/study/scenario/world"
 )
 
-// stageOnly is a cluster that can only play a lesson. Any query panics.
-type stageOnly struct{ Cluster }
+// backendOnly is a cluster that can only play a lesson. Any query panics.
+type backendOnly struct{ Cluster }
 
-func (stageOnly) Stage(s *scenario.Scenario) (world.World, error) {
+func (backendOnly) OpenBackend(s *scenario.Scenario) (world.World, error) {
 	w, err := virtual.New(virtual.Options{Regions: s.Regions})
-	return sleepingWorld{w}, err
+	return sleepingBackend{w}, err
 }
 
-// sleepingWorld lets time pass while a lesson waits, as a real cluster does.
-type sleepingWorld struct{ world.World }
+// sleepingBackend lets time pass while a lesson waits, as a real cluster does.
+type sleepingBackend struct{ world.World }
 
-func (sleepingWorld) Pass(ctx context.Context) error {
+func (sleepingBackend) RunInterval(ctx context.Context) error {
 	time.Sleep(time.Second)
 	return ctx.Err()
 }
 
 func TestOtherViewsDoNotKeepALessonRunning(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		h := New(t.Context(), new(sync.RWMutex).RLocker(), func() (Cluster, error) { return stageOnly{}, nil })
+		h := New(t.Context(), new(sync.RWMutex).RLocker(), func() (Cluster, error) { return backendOnly{}, nil })
 		s, err := scenario.Parse("test", "title t\nsay One.\nin us-east-1 ListKeys\nsay Two.\nin us-east-1 ListKeys")
 		if err != nil {
 			t.Fatal(err)

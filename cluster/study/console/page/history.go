@@ -26,36 +26,35 @@ type HistoryEntry struct {
 	Index  uint64 `json:"index,omitempty"` // of the Raft entry with that record, if known
 	I      int    `json:"i,omitempty"`
 	Key    string `json:"key,omitempty"`
-	// Says describes the entry in plain English, with {key} as a placeholder for the key. It is
+	// Sentence describes the entry in plain English, with {key} as a placeholder for the key. It is
 	// empty for events that only acknowledge another.
-	Says string `json:"says,omitempty"`
+	Sentence string `json:"says,omitempty"`
 	// Heading is the line that `events --brief` has for a command. It is set in one event of that command. The page
-	// shows it instead of Says, and folds the events that have none.
-	Heading string           `json:"heading,omitempty"`
-	Kind    Kind             `json:"kind,omitempty"`
-	What    string           `json:"what,omitempty"` // outage ID, shared by its Broken and Mended entries
-	Ends    []string         `json:"ends,omitempty"` // Regions affected by the outage
-	Record  string           `json:"record"`         // technical description for the detail view
-	From    *timeline.Origin `json:"from,omitempty"` // the event's cause
-	Request string           `json:"request,omitempty"`
+	// shows it instead of Sentence, and folds the events that have none.
+	Heading  string           `json:"heading,omitempty"`
+	Kind     Kind             `json:"kind,omitempty"`
+	OutageID string           `json:"what,omitempty"` // pairs OutageStarted with OutageEnded
+	Ends     []string         `json:"ends,omitempty"` // Regions affected by the outage
+	Record   string           `json:"record"`         // technical description for the detail view
+	From     *timeline.Origin `json:"from,omitempty"` // the event's cause
+	Request  string           `json:"request,omitempty"`
 }
 
 // Kind classifies a history entry for display.
 type Kind string
 
-// Kinds of history entry: an outage started, an outage ended, or a request was rejected. Key events
-// have an empty Kind.
+// Kinds of history entry. Key events have an empty Kind.
 const (
-	Broken  Kind = "broken"
-	Mended  Kind = "mended"
-	Refused Kind = "refused"
+	OutageStarted Kind = "broken"
+	OutageEnded   Kind = "mended"
+	Rejected      Kind = "refused"
 )
 
 // History is the console's timeline of Region events, outages and rejected requests, in plain
 // English.
 type History struct {
 	*Feed
-	teller   plain.Narrator    // describes events; used by one goroutine only
+	narrator plain.Narrator    // describes events; used by one goroutine only
 	commands plain.Grouper     // likewise
 	outages  map[string]outage // as of the last call to Changed
 }
@@ -84,19 +83,19 @@ func (h *History) Event(e *timeline.Entry) {
 }
 
 func (h *History) addEvent(e *timeline.Entry, heading string) {
-	says := h.teller.Event(e) // can change e.From
+	sentence := h.narrator.Event(e) // can change e.From
 	h.Add(HistoryEntry{
-		Time:    e.Time,
-		Region:  e.Region,
-		Seq:     e.Seq,
-		Index:   e.Index,
-		I:       e.I,
-		Key:     e.Key,
-		Says:    says,
-		Heading: heading,
-		Record:  e.Text,
-		From:    e.From,
-		Request: e.RequestID,
+		Time:     e.Time,
+		Region:   e.Region,
+		Seq:      e.Seq,
+		Index:    e.Index,
+		I:        e.I,
+		Key:      e.Key,
+		Sentence: sentence,
+		Heading:  heading,
+		Record:   e.Text,
+		From:     e.From,
+		Request:  e.RequestID,
 	})
 }
 
@@ -110,13 +109,13 @@ func (h *History) AddRejected(r *audit.Record) {
 	key := cmp.Or(r.Subject(), e.Parameters.KeyID)
 	code := clientCode(r)
 	h.Add(HistoryEntry{
-		Time:    time.UnixMilli(e.Meridian.TimeMillis).UTC().Format(timeLayout),
-		Region:  e.Region,
-		Key:     key[strings.LastIndexByte(key, '/')+1:],
-		Kind:    Refused,
-		Says:    fmt.Sprintf("%s in %s failed with %s", e.Name, e.Region, code),
-		Record:  strings.TrimSpace(fmt.Sprintf("%s %s to %s: %s", e.Name, code, e.Identity.ARN, e.ErrorText)),
-		Request: e.RequestID,
+		Time:     time.UnixMilli(e.Meridian.TimeMillis).UTC().Format(timeLayout),
+		Region:   e.Region,
+		Key:      key[strings.LastIndexByte(key, '/')+1:],
+		Kind:     Rejected,
+		Sentence: fmt.Sprintf("%s in %s failed with %s", e.Name, e.Region, code),
+		Record:   strings.TrimSpace(fmt.Sprintf("%s %s to %s: %s", e.Name, code, e.Identity.ARN, e.ErrorText)),
+		Request:  e.RequestID,
 	})
 }
 
@@ -139,16 +138,16 @@ func (h *History) Changed(atMillis int64, after *view.Status) {
 	h.outages = is
 	at := time.UnixMilli(atMillis).UTC().Format(timeLayout)
 	add := func(kind Kind, id string, ends []string, text string) {
-		h.Add(HistoryEntry{Time: at, Region: ends[0], Kind: kind, What: id, Ends: ends, Says: text, Record: id})
+		h.Add(HistoryEntry{Time: at, Region: ends[0], Kind: kind, OutageID: id, Ends: ends, Sentence: text, Record: id})
 	}
 	for id, w := range is {
 		if _, old := was[id]; !old {
-			add(Broken, id, w.ends, w.startText)
+			add(OutageStarted, id, w.ends, w.startText)
 		}
 	}
 	for id, w := range was {
 		if _, still := is[id]; !still {
-			add(Mended, id, w.ends, w.endText)
+			add(OutageEnded, id, w.ends, w.endText)
 		}
 	}
 }

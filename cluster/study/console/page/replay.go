@@ -23,13 +23,13 @@ type replay struct {
 	steps []step
 	click int // index of the click that the next steps lead to, or the number of clicks
 
-	ids       []string          // of the session's keys, in order of first use
-	links     []fault.Rule      // the network faults that the steps have left
-	down      map[string]string // for each node that they have left down, "kill" or "pause"
-	states    map[member]string // the state and role that they have waited for since the last request there
-	unsettled map[string]bool   // the keys with a request since the last wait for their replication
-	electing  map[string]bool   // the Regions whose nodes were hit since they last answered
-	usesNodes bool              // some step names a node
+	ids         []string          // of the session's keys, in order of first use
+	links       []fault.Rule      // the network faults that the steps have left
+	down        map[string]string // for each node that they have left down, "kill" or "pause"
+	states      map[member]string // the state and role that they have waited for since the last request there
+	unconverged map[string]bool   // the keys with a request since the last wait for their replication
+	electing    map[string]bool   // the Regions whose nodes were hit since they last answered
+	usesNodes   bool              // some step names a node
 }
 
 type member struct{ key, region string }
@@ -37,10 +37,10 @@ type member struct{ key, region string }
 // newReplay returns the steps for a session. Every click must have its observation. end is the current state.
 func newReplay(clicks []click, end *observation) *replay {
 	r := &replay{
-		down:      map[string]string{},
-		states:    map[member]string{},
-		unsettled: map[string]bool{},
-		electing:  map[string]bool{},
+		down:        map[string]string{},
+		states:      map[member]string{},
+		unconverged: map[string]bool{},
+		electing:    map[string]bool{},
 	}
 	var observations []*observation
 	for _, c := range clicks {
@@ -256,7 +256,7 @@ func (r *replay) addNodeStep(o *observation, verb string, nodes []string) {
 func (r *replay) awaitElections(o *observation, serves func(observedRegion) bool) {
 	for _, region := range o.Regions {
 		if r.electing[region.Name] && serves(region) {
-			r.add(answersStep(region.Name))
+			r.add(respondsStep(region.Name))
 			delete(r.electing, region.Name)
 		}
 	}
@@ -291,17 +291,17 @@ func (r *replay) awaitState(m member, state, role string) {
 
 // awaitReplication waits for the keys whose replication had finished.
 func (r *replay) awaitReplication(o *observation) {
-	if len(r.unsettled) == 0 || !o.allServe() {
+	if len(r.unconverged) == 0 || !o.allServe() {
 		return
 	}
 	if len(r.links) == 0 && len(o.Pending) == 0 {
 		r.add(convergedStep())
-		clear(r.unsettled)
+		clear(r.unconverged)
 		return
 	}
 	for _, id := range r.ids {
 		row := o.key(id)
-		if row == nil || !r.unsettled[id] {
+		if row == nil || !r.unconverged[id] {
 			continue
 		}
 		var replicas []string
@@ -316,12 +316,12 @@ func (r *replay) awaitReplication(o *observation) {
 		}
 		pending := slices.ContainsFunc(o.Pending, func(l [2]string) bool { return within(l[0], l[1]) })
 		// What gets past a partition of some nodes depends on which of them lead.
-		cut := slices.ContainsFunc(r.links, func(f fault.Rule) bool {
+		partitioned := slices.ContainsFunc(r.links, func(f fault.Rule) bool {
 			return f.Kind == fault.Partition && within(f.A, f.B)
 		})
-		if len(replicas) > 0 && !pending && !cut {
+		if len(replicas) > 0 && !pending && !partitioned {
 			r.add(caughtUpStep(r.variable(id), row.Primary, replicas))
-			delete(r.unsettled, id)
+			delete(r.unconverged, id)
 		}
 	}
 }
@@ -352,6 +352,6 @@ func (r *replay) send(c click) {
 		return
 	}
 	r.add(s)
-	r.unsettled[c.Key] = true
+	r.unconverged[c.Key] = true
 	delete(r.states, member{c.Key, region})
 }

@@ -43,7 +43,7 @@ func TestFeed(t *testing.T) {
 		for _, e := range more.List {
 			text += string(e)
 		}
-		if more.Whole {
+		if more.Replace {
 			text = "whole " + text
 		}
 		return update.Mark, text

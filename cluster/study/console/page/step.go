@@ -106,7 +106,7 @@ func stateStep(region, variable string, words []string) step {
 	)
 }
 
-func answersStep(region string) step {
+func respondsStep(region string) step {
 	command := "await . list-keys --region " + shellquote.Join(region) + " --limit 1 --query Truncated"
 	return waitStep(region+" answers", command)
 }

@@ -34,7 +34,7 @@ type Try struct {
 // Exchange is the HTTP transcript of a [Try] request and its response.
 type Exchange struct {
 	Request   string          `json:"request"`
-	Answer    string          `json:"answer"`
+	Response  string          `json:"answer"`
 	Status    int             `json:"status"`
 	RequestID string          `json:"requestId"`
 	Output    json.RawMessage `json:"output,omitempty"`
@@ -60,7 +60,7 @@ func Send(r *http.Request, do func(*http.Request) (*http.Response, error)) (*Exc
 	}
 	t := &Exchange{
 		Request:   string(requestDump),
-		Answer:    string(responseDump),
+		Response:  string(responseDump),
 		Status:    resp.StatusCode,
 		RequestID: resp.Header.Get("X-Amzn-Requestid"),
 		Millis:    float64(time.Since(start).Microseconds()) / 1000,

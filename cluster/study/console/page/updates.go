@@ -72,9 +72,9 @@ func (u *Updates) Expire() {
 
 // Part is a separately refreshed section of the cluster's state, cached for all clients.
 type Part struct {
-	Name  string
-	Every time.Duration                      // minimum refresh interval
-	Ask   func(context.Context) (any, error) // fetches the state; a *Feed is sent incrementally
+	Name     string
+	Interval time.Duration                      // minimum time between refreshes
+	Fetch    func(context.Context) (any, error) // a *Feed is sent incrementally
 
 	mu         sync.Mutex
 	refreshing bool
@@ -110,7 +110,7 @@ func (p *Part) refresh(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, fetchTimeout)
 	defer cancel()
 	start := time.Now()
-	v, err := p.Ask(ctx)
+	v, err := p.Fetch(ctx)
 	var now Update
 	feed, _ := v.(*Feed)
 	if err == nil && feed == nil {
@@ -126,5 +126,5 @@ func (p *Part) refresh(ctx context.Context) {
 	p.current = now
 	p.feed = feed
 	p.refreshing = false
-	p.next = time.Now().Add(max(p.Every, cooldownFactor*time.Since(start)))
+	p.next = time.Now().Add(max(p.Interval, cooldownFactor*time.Since(start)))
 }

@@ -66,7 +66,7 @@ func Offers(w world.World) (all []Offer, err error) {
 				Lesson:   t.title == "",
 				Topic:    t.title,
 				Steps:    len(parts),
-				First:    parts[0].Says,
+				First:    parts[0].Text,
 				Narrated: s.Narrated,
 			}
 			if err := scenario.CheckBackend(s, w); err != nil {
@@ -83,20 +83,20 @@ func Offers(w world.World) (all []Offer, err error) {
 
 // Lesson is the state of the current or most recent interactive scenario run.
 type Lesson struct {
-	Name    string            `json:"name"` // empty if no scenario is loaded
-	Title   string            `json:"title"`
-	Teaches string            `json:"teaches"`
-	AWS     string            `json:"aws"`  // summary of the relevant AWS documentation
-	Page    string            `json:"page"` // URL of the AWS documentation page, if any
-	Parts   []scenario.Part   `json:"parts"`
-	Script  []string          `json:"script,omitempty"` // equivalent shell commands
-	At      int               `json:"at"`               // index of the current page in Parts
-	Steps   []scenario.Step   `json:"steps"`            // results of completed steps
-	Names   map[string]string `json:"names"`            // key names by key ID, including earlier runs' keys
-	Playing bool              `json:"playing"`
-	Waits   bool              `json:"waits"`   // paused until a viewer advances or completes a task
-	Verdict scenario.Verdict  `json:"verdict"` // empty until the run ends
-	Reason  string            `json:"reason"`
+	Name      string            `json:"name"` // empty if no scenario is loaded
+	Title     string            `json:"title"`
+	Teaches   string            `json:"teaches"`
+	AWS       string            `json:"aws"`  // summary of the relevant AWS documentation
+	DocURL    string            `json:"page"` // URL of the AWS documentation page, if any
+	Parts     []scenario.Part   `json:"parts"`
+	Script    []string          `json:"script,omitempty"` // equivalent shell commands
+	PartIndex int               `json:"at"`               // index of the current page in Parts
+	Steps     []scenario.Step   `json:"steps"`            // results of completed steps
+	Names     map[string]string `json:"names"`            // key names by key ID, including earlier runs' keys
+	Playing   bool              `json:"playing"`
+	Waiting   bool              `json:"waits"`   // paused until a viewer advances or completes a task
+	Verdict   scenario.Verdict  `json:"verdict"` // empty until the run ends
+	Reason    string            `json:"reason"`
 	// Run counts the Player's runs, so that a viewer can tell a restart.
 	Run int `json:"run,omitempty"`
 	// Keys lists the IDs of the keys that this run has created.
@@ -113,7 +113,7 @@ type Lesson struct {
 // newLesson returns the state of a run on backend w before its first step.
 func newLesson(s *scenario.Scenario, w world.World) Lesson {
 	var logs []string
-	if showsLogs(s) && w.Can(world.RaftLogs) == nil {
+	if showsLogs(s) && w.Supports(world.RaftLogs) == nil {
 		logs = s.Regions
 	}
 	return Lesson{
@@ -121,7 +121,7 @@ func newLesson(s *scenario.Scenario, w world.World) Lesson {
 		Title:   s.Title,
 		Teaches: s.Teaches,
 		AWS:     s.AWS,
-		Page:    s.DocURL(),
+		DocURL:  s.DocURL(),
 		Parts:   s.Parts(),
 		Script:  s.Script(),
 		Steps:   []scenario.Step{},
@@ -146,7 +146,7 @@ type Player struct {
 }
 
 // NewPlayer returns an idle Player. Every user of a scenario's backend must hold backendMu. The
-// Player holds it for the whole run, so the backend must release it while waiting in Pass.
+// Player holds it for the whole run, so the backend must release it while waiting in RunInterval.
 func NewPlayer(backendMu sync.Locker) *Player {
 	return &Player{
 		backendMu: backendMu,
@@ -180,7 +180,7 @@ func (p *Player) Next(part int) {
 func (p *Player) ViewerAhead() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.requested > p.state.At
+	return p.requested > p.state.PartIndex
 }
 
 // Play stops the current scenario, opens a backend with open, and runs s on it in the background
@@ -241,7 +241,7 @@ func (p *Player) run(ctx context.Context, s *scenario.Scenario, w world.World) {
 	err := w.Close()
 	p.update(func(l *Lesson) {
 		l.Playing = false
-		l.Waits = false
+		l.Waiting = false
 		l.Running = ""
 		l.Verdict = r.Verdict
 		l.Reason = r.Reason
@@ -268,14 +268,14 @@ type audience struct {
 
 var _ scenario.Audience = (*audience)(nil)
 
-// Turns implements scenario.Audience. The first step of a page may start once a viewer has
+// MayStart implements scenario.Audience. The first step of a page may start once a viewer has
 // requested that page.
-func (a *audience) Turns(line int) (ready bool) {
+func (a *audience) MayStart(line int) (ready bool) {
 	a.update(func(l *Lesson) {
 		part := slices.IndexFunc(l.Parts, func(p scenario.Part) bool { return p.Line == line })
 		ready = part <= a.requested
 		if ready && part >= 0 {
-			l.At = part
+			l.PartIndex = part
 		}
 		l.Running = strings.TrimSpace(a.source[line-1])
 		a.setWaiting(l, !ready)
@@ -286,23 +286,23 @@ func (a *audience) Turns(line int) (ready bool) {
 // setWaiting records whether the scenario is waiting for a viewer, and cancels a waiting scenario
 // after idleTimeout without a poll.
 func (a *audience) setWaiting(l *Lesson, waiting bool) {
-	l.Waits = waiting
+	l.Waiting = waiting
 	if !waiting {
 		return
 	}
 	l.Running = ""
 	clock, hasClock := a.backend.(interface{ RegionTime() int64 })
-	if hasClock && l.ShownAt[l.At] == 0 {
+	if hasClock && l.ShownAt[l.PartIndex] == 0 {
 		l.ShownAt = slices.Clone(l.ShownAt) // viewers may still be reading the old one
-		l.ShownAt[l.At] = clock.RegionTime()
+		l.ShownAt[l.PartIndex] = clock.RegionTime()
 	}
 	if time.Since(a.lastPoll) > idleTimeout {
 		a.stop()
 	}
 }
 
-// Made implements scenario.Audience. If a key name is reused, it moves to the newest key.
-func (a *audience) Made(id, name string) {
+// KeyCreated implements scenario.Audience. If a key name is reused, it moves to the newest key.
+func (a *audience) KeyCreated(id, name string) {
 	a.update(func(l *Lesson) {
 		names := map[string]string{id: name} // copy on write: viewers may still be reading the old map
 		for other, otherName := range l.Names {
@@ -315,22 +315,22 @@ func (a *audience) Made(id, name string) {
 	})
 }
 
-// Ended implements scenario.Audience. Completing a task advances to the next page automatically.
-func (a *audience) Ended(step scenario.Step) {
+// StepEnded implements scenario.Audience. Completing a task advances to the next page automatically.
+func (a *audience) StepEnded(step scenario.Step) {
 	a.update(func(l *Lesson) {
 		l.Steps = append(l.Steps, step)
-		if l.At < len(l.Parts) && l.Parts[l.At].Yours && l.Parts[l.At].Line == step.Line {
-			a.requested = max(a.requested, l.At+1)
+		if l.PartIndex < len(l.Parts) && l.Parts[l.PartIndex].IsTask && l.Parts[l.PartIndex].Line == step.Line {
+			a.requested = max(a.requested, l.PartIndex+1)
 		}
 	})
 }
 
-// Helped reports whether the runner should perform the current task for the viewer. It implements
+// ShouldDoTask reports whether the runner should perform the current task for the viewer. It implements
 // scenario.Audience.
-func (a *audience) Helped() (helped bool) {
+func (a *audience) ShouldDoTask() (doTask bool) {
 	a.update(func(l *Lesson) {
-		helped = a.requested > l.At
-		a.setWaiting(l, !helped)
+		doTask = a.requested > l.PartIndex
+		a.setWaiting(l, !doTask)
 	})
-	return helped
+	return doTask
 }

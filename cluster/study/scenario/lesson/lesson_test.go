@@ -43,8 +43,8 @@ func TestViewerAheadOfScenario(t *testing.T) {
 				for p.State().Playing {
 					time.Sleep(time.Second)
 				}
-				if now := p.State(); now.Verdict != scenario.Passed || now.At != len(s.Parts())-1 {
-					t.Errorf("%s at part %d of %d: %s", now.Verdict, now.At+1, len(s.Parts()), now.Reason)
+				if now := p.State(); now.Verdict != scenario.Passed || now.PartIndex != len(s.Parts())-1 {
+					t.Errorf("%s at part %d of %d: %s", now.Verdict, now.PartIndex+1, len(s.Parts()), now.Reason)
 				}
 			})
 		})

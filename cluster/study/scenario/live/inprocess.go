@@ -28,7 +28,7 @@ type Options struct {
 }
 
 // InProcess starts a temporary cluster inside the current process. Close stops and deletes it.
-func InProcess(ctx context.Context, o Options) (*World, error) {
+func InProcess(ctx context.Context, o Options) (*Backend, error) {
 	config := &inprocess.ServeConfig{Console: o.Console, EagerLinks: o.ConnectRegions}
 	config.Regions, config.Nodes = o.Regions, o.Nodes
 	if len(o.Regions) == 0 {
@@ -50,7 +50,7 @@ func InProcess(ctx context.Context, o Options) (*World, error) {
 }
 
 // awaitLinks waits until the links between the Regions of a new cluster are up.
-func (w *World) awaitLinks(ctx context.Context) error {
+func (w *Backend) awaitLinks(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
 	defer cancel()
 	if _, err := w.c.Client().AwaitConverged(ctx); err != nil {

@@ -23,10 +23,10 @@ type kept struct {
 	undone operate.FaultSnapshot // the user's faults that the scenario may have ended
 }
 
-var _ world.Kept = (*World)(nil)
+var _ world.UserCluster = (*Backend)(nil)
 
-// Begin implements world.Kept. It does nothing in a cluster that ends with the scenario.
-func (w *World) Begin(ctx context.Context, advance time.Duration) (err error) {
+// Begin implements world.UserCluster. It does nothing in a cluster that ends with the scenario.
+func (w *Backend) Begin(ctx context.Context, advance time.Duration) (err error) {
 	if w.temporary || w.kept != nil {
 		return nil
 	}
@@ -40,7 +40,7 @@ func (w *World) Begin(ctx context.Context, advance time.Duration) (err error) {
 	return w.checkAdvance(ctx, advance)
 }
 
-func (w *World) checkAdvance(ctx context.Context, d time.Duration) error {
+func (w *Backend) checkAdvance(ctx context.Context, d time.Duration) error {
 	if w.kept == nil || w.kept.keys == nil {
 		return nil
 	}
@@ -51,7 +51,7 @@ func (w *World) checkAdvance(ctx context.Context, d time.Duration) error {
 }
 
 // recordKey notes the key in a response to CreateKey as a scenario's.
-func (w *World) recordKey(output json.RawMessage) error {
+func (w *Backend) recordKey(output json.RawMessage) error {
 	var created struct{ KeyMetadata struct{ KeyId string } }
 	if w.kept == nil || json.Unmarshal(output, &created) != nil {
 		return nil
@@ -60,7 +60,7 @@ func (w *World) recordKey(output json.RawMessage) error {
 }
 
 // heal removes the network faults that match, and notes those that Close must restore.
-func (w *World) heal(ctx context.Context, match func(fault.Rule) bool) error {
+func (w *Backend) heal(ctx context.Context, match func(fault.Rule) bool) error {
 	return w.c.RemoveFaults(ctx, func(active fault.Rule) bool {
 		if !match(active) {
 			return false
@@ -78,7 +78,7 @@ func (w *World) heal(ctx context.Context, match func(fault.Rule) bool) error {
 }
 
 // touch notes which of the nodes the user has stopped or paused, before the scenario acts on them.
-func (w *World) touch(nodes []string) error {
+func (w *Backend) touch(nodes []string) error {
 	if w.kept == nil {
 		return nil
 	}
@@ -100,7 +100,7 @@ func (w *World) touch(nodes []string) error {
 
 // Injected reports whether the scenario has injected a fault of the given kind that has no owner of its own: a stopped
 // or paused node or Region, paused replication or a lag profile. It may be called while the scenario runs.
-func (w *World) Injected(kind fault.Kind, place string) bool {
+func (w *Backend) Injected(kind fault.Kind, place string) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	switch kind {
@@ -114,8 +114,8 @@ func (w *World) Injected(kind fault.Kind, place string) bool {
 	return kind == faultlog.Lag && w.lag != nil
 }
 
-// isCutByUser reports whether a partition that the scenario has not injected lies between two Regions.
-func (w *World) isCutByUser(from, to string) bool {
+// isPartitionedByUser reports whether a partition that the scenario has not injected lies between two Regions.
+func (w *Backend) isPartitionedByUser(from, to string) bool {
 	active, _ := w.c.Client().Faults() // without them, the link counts as pending
 	return slices.ContainsFunc(active, func(f fault.Rule) bool {
 		a, b := layout.RegionOf(f.A), layout.RegionOf(f.B)
@@ -125,7 +125,7 @@ func (w *World) isCutByUser(from, to string) bool {
 }
 
 // restoreFound injects the user's faults that the scenario has ended.
-func (w *World) restoreFound(ctx context.Context) error {
+func (w *Backend) restoreFound(ctx context.Context) error {
 	if w.kept == nil {
 		return nil
 	}

@@ -33,8 +33,8 @@ const (
 	closeTimeout   = time.Minute
 )
 
-// World implements world.World on a cluster of real nodes.
-type World struct {
+// Backend implements world.World on a cluster of real nodes.
+type Backend struct {
 	c          *operate.Cluster
 	name       string
 	fencing    bool            // whether scenarios may permanently fence Regions
@@ -61,14 +61,14 @@ type roleFault struct {
 	roles map[string][]string // the nodes that its roles meant
 }
 
-var _ world.World = (*World)(nil)
+var _ world.World = (*Backend)(nil)
 
 // Running returns a backend for a running cluster. If fencing is true, scenarios may declare
 // Regions permanently lost, which affects every key in the cluster.
-func Running(c *operate.Cluster, fencing bool) *World {
+func Running(c *operate.Cluster, fencing bool) *Backend {
 	transport := network.HTTP(c.Program.Network)
 	transport.MaxIdleConnsPerHost = 8
-	return &World{
+	return &Backend{
 		c:          c,
 		name:       "cluster",
 		fencing:    fencing,
@@ -83,27 +83,27 @@ func Running(c *operate.Cluster, fencing bool) *World {
 }
 
 // Name returns the backend's name for the --world flag. It implements world.World.
-func (w *World) Name() string { return w.name }
+func (w *Backend) Name() string { return w.name }
 
 // Regions returns the Region names in configuration order. It implements world.World.
-func (w *World) Regions() []string { return w.file.Names() }
+func (w *Backend) Regions() []string { return w.file.Names() }
 
 // Address returns the base URL of the cluster's gateway.
-func (w *World) Address() string { return "http://" + w.file.Addr(w.file.Port) }
+func (w *Backend) Address() string { return "http://" + w.file.Addr(w.file.Port) }
 
 // Events calls visit for each event currently in the Regions' logs.
-func (w *World) Events(ctx context.Context, visit func(*timeline.Entry) error) error {
+func (w *Backend) Events(ctx context.Context, visit func(*timeline.Entry) error) error {
 	return w.c.Client().Events(ctx, nil, adminapi.EventQuery{}, visit)
 }
 
 // FaultTimeline returns the cluster's faults, to be shown between its events.
-func (w *World) FaultTimeline(ctx context.Context) ([]timeline.Fault, error) {
+func (w *Backend) FaultTimeline(ctx context.Context) ([]timeline.Fault, error) {
 	history, err := w.c.FaultHistory(ctx)
 	return timeline.FaultsOf(history.SinceReset(), w.c.Client().RegionClock(history)), err
 }
 
 // Nodes returns the names of a Region's nodes. It implements world.World.
-func (w *World) Nodes(region string) (names []string) {
+func (w *Backend) Nodes(region string) (names []string) {
 	r, ok := w.file.Region(region)
 	if !ok {
 		return nil
@@ -114,9 +114,9 @@ func (w *World) Nodes(region string) (names []string) {
 	return names
 }
 
-// Can reports whether the backend supports a feature, with an error if it does not. It implements
+// Supports reports whether the backend supports a feature, with an error if it does not. It implements
 // world.World.
-func (w *World) Can(f world.Feature) error {
+func (w *Backend) Supports(f world.Feature) error {
 	if f == world.IAMRoles {
 		return fmt.Errorf("%w %s: real nodes need the role's credentials; use --world sim", world.ErrUnsupported, f)
 	}
@@ -124,7 +124,7 @@ func (w *World) Can(f world.Feature) error {
 		return fmt.Errorf("%w %s: fencing permanently affects every key in the cluster; pass --fencing to allow it",
 			world.ErrUnsupported, f)
 	}
-	if p, _ := process.Supervisor(w.c.Dir).Find(); p.Shared && f == world.Pauses {
+	if p, _ := process.Supervisor(w.c.Dir).Find(); p.Shared && f == world.ProcessPauses {
 		return fmt.Errorf("%w %s: all nodes share one process; use `meridian up` to run each node in its own process, "+
 			"and pass --world cluster", world.ErrUnsupported, f)
 	}
@@ -132,7 +132,7 @@ func (w *World) Can(f world.Feature) error {
 }
 
 // Fault injects a network fault. It implements world.World.
-func (w *World) Fault(ctx context.Context, f world.Fault) error {
+func (w *Backend) Fault(ctx context.Context, f world.Fault) error {
 	ends, err := faultspec.Expand(ctx, f.From, f.To, w.Resolve)
 	if err != nil {
 		return err
@@ -159,7 +159,7 @@ func (w *World) Fault(ctx context.Context, f world.Fault) error {
 
 // Heal removes the network faults between a and b, or all of them if both are empty. It implements
 // world.World.
-func (w *World) Heal(ctx context.Context, a, b string) error {
+func (w *Backend) Heal(ctx context.Context, a, b string) error {
 	if a == "" && b == "" {
 		clear(w.roleFaults)
 		return w.heal(ctx, func(fault.Rule) bool { return true })
@@ -184,7 +184,7 @@ func (w *World) Heal(ctx context.Context, a, b string) error {
 }
 
 // removeRules removes network faults at once, and leaves the others on their links.
-func (w *World) removeRules(ctx context.Context, rules []fault.Rule) error {
+func (w *Backend) removeRules(ctx context.Context, rules []fault.Rule) error {
 	if len(rules) == 0 {
 		return nil
 	}
@@ -194,7 +194,7 @@ func (w *World) removeRules(ctx context.Context, rules []fault.Rule) error {
 }
 
 // WipeBroker implements world.World by briefly dropping all cross-Region messages.
-func (w *World) WipeBroker(ctx context.Context) error {
+func (w *Backend) WipeBroker(ctx context.Context) error {
 	regions := w.Regions()
 	var rules []fault.Rule
 	for i, a := range regions {
@@ -215,7 +215,7 @@ func (w *World) WipeBroker(ctx context.Context) error {
 }
 
 // Act kills, stops, starts, restarts, pauses or resumes the target nodes. It implements world.World.
-func (w *World) Act(ctx context.Context, act world.Act, targets ...string) error {
+func (w *Backend) Act(ctx context.Context, act world.Act, targets ...string) error {
 	var nodes []string
 	for _, target := range targets {
 		found, err := w.Resolve(ctx, target)
@@ -238,7 +238,7 @@ func (w *World) Act(ctx context.Context, act world.Act, targets ...string) error
 	return err
 }
 
-func (w *World) act(ctx context.Context, act world.Act, nodes []string) error {
+func (w *Backend) act(ctx context.Context, act world.Act, nodes []string) error {
 	switch act {
 	case world.Kill:
 		return w.c.Kill(ctx, nodes...)
@@ -256,7 +256,7 @@ func (w *World) act(ctx context.Context, act world.Act, nodes []string) error {
 	return fmt.Errorf("unsupported node operation %s", act)
 }
 
-func (w *World) setStopped(nodes []string, stopped bool) {
+func (w *Backend) setStopped(nodes []string, stopped bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.stoppedNodes = slices.DeleteFunc(w.stoppedNodes, func(node string) bool { return slices.Contains(nodes, node) })
@@ -266,7 +266,7 @@ func (w *World) setStopped(nodes []string, stopped bool) {
 }
 
 // Advance moves every Region's clock forward by d. It implements world.World.
-func (w *World) Advance(ctx context.Context, d time.Duration) error {
+func (w *Backend) Advance(ctx context.Context, d time.Duration) error {
 	if err := w.checkAdvance(ctx, d); err != nil {
 		return err
 	}
@@ -279,13 +279,13 @@ func (w *World) Advance(ctx context.Context, d time.Duration) error {
 
 // Proxy changes the settings of the external key store (XKS) proxy for host. It implements
 // world.World.
-func (w *World) Proxy(_ context.Context, host string, change func(*xksproxy.Settings) error) error {
+func (w *Backend) Proxy(_ context.Context, host string, change func(*xksproxy.Settings) error) error {
 	return w.proxies.Change(host, change)
 }
 
-// Owed counts the keys that a Region has yet to replicate, plus its links that are down. A link that the user
-// has partitioned counts only by its keys, because the scenario may not need it. Owed implements world.World.
-func (w *World) Owed(ctx context.Context, region string) (pending int, err error) {
+// PendingKeys counts the keys that a Region has yet to replicate, plus its links that are down. A link that the user
+// has partitioned counts only by its keys, because the scenario may not need it. It implements world.World.
+func (w *Backend) PendingKeys(ctx context.Context, region string) (pending int, err error) {
 	lags, unreachable := w.c.Client().Lag(ctx)
 	if slices.Contains(unreachable, region) {
 		return 0, fmt.Errorf("no reachable leader in Region %s", region)
@@ -295,21 +295,21 @@ func (w *World) Owed(ctx context.Context, region string) (pending int, err error
 			continue
 		}
 		pending += l.PendingKeys
-		if !l.LinkUp && !w.isCutByUser(l.From, l.To) {
+		if !l.LinkUp && !w.isPartitionedByUser(l.From, l.To) {
 			pending++
 		}
 	}
 	return pending, nil
 }
 
-// Pass lets the backend run for one polling interval. It implements world.World.
-func (w *World) Pass(ctx context.Context) error { return wake.Sleep(ctx, pollInterval) }
+// RunInterval lets the backend run for one polling interval. It implements world.World.
+func (w *Backend) RunInterval(ctx context.Context) error { return wake.Sleep(ctx, pollInterval) }
 
 // Now returns the time elapsed since the backend started. It implements world.World.
-func (w *World) Now() time.Duration { return time.Since(w.start) }
+func (w *Backend) Now() time.Duration { return time.Since(w.start) }
 
 // Meanwhile calls f repeatedly in the background until stop is called. It implements world.World.
-func (w *World) Meanwhile(ctx context.Context, f func(context.Context)) (stop func()) {
+func (w *Backend) Meanwhile(ctx context.Context, f func(context.Context)) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	var wg sync.WaitGroup
 	wg.Go(func() {
@@ -326,9 +326,9 @@ func (w *World) Meanwhile(ctx context.Context, f func(context.Context)) (stop fu
 
 // SkipRestartsAfter makes Close leave killed and paused nodes as they are once shutdown is closed. A node
 // that starts while its cluster shuts down would outlive the cluster.
-func (w *World) SkipRestartsAfter(shutdown <-chan struct{}) { w.shutdown = shutdown }
+func (w *Backend) SkipRestartsAfter(shutdown <-chan struct{}) { w.shutdown = shutdown }
 
-func (w *World) isShuttingDown() bool {
+func (w *Backend) isShuttingDown() bool {
 	select {
 	case <-w.shutdown:
 		return true
@@ -338,7 +338,7 @@ func (w *World) isShuttingDown() bool {
 }
 
 // restartNodes starts the nodes that the scenario killed or paused.
-func (w *World) restartNodes(ctx context.Context) error {
+func (w *Backend) restartNodes(ctx context.Context) error {
 	if w.isShuttingDown() || len(w.stoppedNodes) == 0 {
 		return nil
 	}
@@ -346,7 +346,7 @@ func (w *World) restartNodes(ctx context.Context) error {
 }
 
 // Close implements world.World.
-func (w *World) Close() error {
+func (w *Backend) Close() error {
 	ctx, cancel := context.WithTimeout(context.Background(), closeTimeout)
 	defer cancel()
 	err := w.proxies.Close()

@@ -18,9 +18,9 @@ const maxResponseBytes = 4 << 20
 // Call implements world.World. It sends a SigV4-signed HTTP request to the cluster's gateway, or
 // directly to c.Node if that is set. A network failure, or a role during an election, is returned as a
 // response with the code Unavailable, and is an error only if ctx is done.
-func (w *World) Call(ctx context.Context, c world.Call) (world.Response, error) {
+func (w *Backend) Call(ctx context.Context, c world.Call) (world.Response, error) {
 	if c.RoleARN != "" {
-		return world.Response{}, w.Can(world.IAMRoles)
+		return world.Response{}, w.Supports(world.IAMRoles)
 	}
 	if noderole.Of(c.Node) != "" {
 		node, err := w.c.Client().ResolveLeader(ctx, c.Node)

@@ -7,13 +7,13 @@ import (
 )
 
 // Resolve returns the nodes that a Region, a node or a role such as REGION/follower means now.
-func (w *World) Resolve(ctx context.Context, target string) ([]string, error) {
+func (w *Backend) Resolve(ctx context.Context, target string) ([]string, error) {
 	return w.c.Client().Resolve(ctx, target)
 }
 
 // ConfirmedLeader returns the node that a majority confirms as the Region's leader now, and its Raft term. The name
 // is empty if there is none.
-func (w *World) ConfirmedLeader(ctx context.Context, region string) (name string, term uint64) {
+func (w *Backend) ConfirmedLeader(ctx context.Context, region string) (name string, term uint64) {
 	c := w.c.Client()
 	r, ok := c.File.Region(region)
 	if !ok {

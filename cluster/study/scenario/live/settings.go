@@ -37,13 +37,13 @@ func sameProfile(a, b lagprofile.Profile) bool {
 }
 
 // LagProfile returns the cluster's active lag profile.
-func (w *World) LagProfile() (lagprofile.Profile, error) {
+func (w *Backend) LagProfile() (lagprofile.Profile, error) {
 	settings, err := w.c.Client().ReplicationSettings()
 	return settings.Lag, err
 }
 
 // SetLag activates a profile of replication delays. It implements world.World.
-func (w *World) SetLag(ctx context.Context, p lagprofile.Profile) error {
+func (w *Backend) SetLag(ctx context.Context, p lagprofile.Profile) error {
 	// Record only a profile that will be stored. Otherwise Close would take the previous one for the user's.
 	if err := errors.Join(w.c.CheckLag(&p), p.Validate()); err != nil {
 		return err
@@ -57,7 +57,7 @@ func (w *World) SetLag(ctx context.Context, p lagprofile.Profile) error {
 }
 
 // PauseSync pauses or resumes replication to and from a Region. It implements world.World.
-func (w *World) PauseSync(ctx context.Context, region string, paused bool) error {
+func (w *Backend) PauseSync(ctx context.Context, region string, paused bool) error {
 	settings, err := w.c.Client().ReplicationSettings()
 	if err != nil {
 		return err
@@ -74,7 +74,7 @@ func (w *World) PauseSync(ctx context.Context, region string, paused bool) error
 }
 
 // restoreSettings undoes the scenario's changes to the replication settings, and keeps those of others.
-func (w *World) restoreSettings(ctx context.Context) error {
+func (w *Backend) restoreSettings(ctx context.Context) error {
 	if w.lag == nil && len(w.wasPaused) == 0 {
 		return nil
 	}

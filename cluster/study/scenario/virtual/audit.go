@@ -14,10 +14,10 @@ import (
 	"github.com/meridian-kms/meridian/region/api/audit"
 )
 
-// auditRecorder returns a function that passes the node's audit records to Options.Recorded, or nil
+// auditRecorder returns a function that passes the node's audit records to Options.OnAuditLines, or nil
 // if that option is unset.
 func (n *node) auditRecorder() func(audit.Call) {
-	emit := n.region.world.options.Recorded
+	emit := n.region.backend.options.OnAuditLines
 	if emit == nil {
 		return nil
 	}
@@ -39,7 +39,9 @@ func (n *node) auditRecorder() func(audit.Call) {
 
 // Explain reports whether a principal may perform an action on a key in the named Region, and why.
 // If q specifies a log position or time, Explain evaluates the Region's state at that point.
-func (w *World) Explain(_ context.Context, name string, q adminapi.Question) (out adminapi.ExplainResponse, err error) {
+func (w *Backend) Explain(
+	_ context.Context, name string, q adminapi.Question,
+) (out adminapi.ExplainResponse, err error) {
 	s := w.region(name)
 	if s == nil || s.leader() == nil {
 		return out, fmt.Errorf("the Region %q does not exist or has no leader", name)
@@ -63,7 +65,7 @@ func (w *World) Explain(_ context.Context, name string, q adminapi.Question) (ou
 }
 
 // Authorize has the named Region authorize a request without running it.
-func (w *World) Authorize(ctx context.Context, name string, q adminapi.Question) (adminapi.ExplainResponse, error) {
+func (w *Backend) Authorize(ctx context.Context, name string, q adminapi.Question) (adminapi.ExplainResponse, error) {
 	return w.Explain(ctx, name, q)
 }
 

@@ -31,8 +31,8 @@ const (
 	failoverTime       = 200 * time.Millisecond // to replace a leader whose process has exited, or to start a Region
 	stalenessSlack     = 800 * time.Millisecond // by how much timers move a limit on staleness, either way
 
-	// handshakeTrips is how many one-way trips it takes to connect two Regions, and then to create a replica.
-	handshakeTrips = 16
+	// handshakeMessages is how many one-way messages it takes to connect two Regions, and then to create a replica.
+	handshakeMessages = 16
 )
 
 // A realClock estimates the time that real nodes would have reached after the same steps.
@@ -44,10 +44,10 @@ type realClock struct {
 	overlap     time.Duration // how much of the last counted timeout further polls can still share
 }
 
-func (w *World) realTime() time.Duration { return w.time() + w.real.ahead }
+func (w *Backend) realTime() time.Duration { return w.time() + w.real.ahead }
 
 // timeWithoutLeader returns for how long a real node would have lacked a leader. n must not be following one.
-func (n *node) timeWithoutLeader() time.Duration { return n.region.world.realTime() - n.realLostAt }
+func (n *node) timeWithoutLeader() time.Duration { return n.region.backend.realTime() - n.realLostAt }
 
 // isTooStale reports whether the node has lacked a leader for longer than a read allows, although its own clock,
 // which stands still while requests time out, does not show that yet.
@@ -62,22 +62,22 @@ func (n *node) isTooStale(op *kmsapi.Operation, level string, viaGateway bool) b
 	x := exchange{Call: world.Call{Node: n.name}, kind: op.Kind, want: want}
 	limit, limited := n.stalenessLimit(x)
 	exceeded := n.timeWithoutLeader() > limit || limit == 0 // on real nodes, some time has always passed
-	return x.allowsStale() && limited && n.region.world.time()-n.lostAt <= limit && exceeded
+	return x.allowsStale() && limited && n.region.backend.time()-n.lostAt <= limit && exceeded
 }
 
 // passesReadBarrier reports whether a real node could confirm that it is up to date. Under a one-way partition that
 // blocks only the leader's connections, it can until it misses a log record.
 func (n *node) passesReadBarrier() bool {
 	leader := n.region.leader()
-	return leader != nil && n.dials(leader) && !n.isBehind()
+	return leader != nil && n.canDial(leader) && !n.isBehind()
 }
 
 // overlookedLeader returns a node that could lead real nodes although it neither leads nor follows here, or nil. Under
 // one-way partitions, a real leader needs only to connect to a majority, and not the majority to it.
 func (s *simRegion) overlookedLeader() *node {
 	for _, n := range s.nodes {
-		wins := s.leader() == nil && n.winsAmong(n.dials) && !n.missedHandover
-		if n.staysInOffice || wins {
+		wins := s.leader() == nil && n.winsAmong(n.canDial) && !n.missedHandover
+		if n.remainsLeader || wins {
 			return n
 		}
 	}
@@ -88,7 +88,7 @@ func (s *simRegion) overlookedLeader() *node {
 // one hands over to another node, whose first entry makes their logs too old to win an election.
 func (s *simRegion) noteHandover(stopped *node) {
 	for _, n := range s.nodes {
-		if s.world.partitioned(stopped.name, n.name) {
+		if s.backend.partitioned(stopped.name, n.name) {
 			n.missedHandover = true
 		}
 	}
@@ -97,7 +97,7 @@ func (s *simRegion) noteHandover(stopped *node) {
 // awaitExpiry reports whether a real node would hold a read until its partition expires, and then serve the leader's
 // state. If so, it notes the wait. This concerns the reads that fail only for their session token or for isTooStale.
 func (n *node) awaitExpiry(c world.Call) bool {
-	s, w := n.region, n.region.world
+	s, w := n.region, n.region.backend
 	op, isKnown := kmsapi.Lookup(c.Operation)
 	want, err := region.ParseConsistency(c.Consistency)
 	if !isKnown || err != nil || !n.caughtUp {
@@ -123,7 +123,7 @@ func (n *node) realExpiry(leader *node) (at time.Duration, expires bool) {
 	if leader == nil {
 		return 0, false
 	}
-	for _, f := range n.region.world.faults {
+	for _, f := range n.region.backend.faults {
 		separates := f.applies(n.name, leader.name) || f.applies(leader.name, n.name)
 		if f.Kind != world.Partition || !separates {
 			continue
@@ -137,11 +137,11 @@ func (n *node) realExpiry(leader *node) (at time.Duration, expires bool) {
 }
 
 // waitUntil notes that the current step would last until the real time t.
-func (w *World) waitUntil(t time.Duration) { w.real.ahead += max(t-w.realTime(), 0) }
+func (w *Backend) waitUntil(t time.Duration) { w.real.ahead += max(t-w.realTime(), 0) }
 
 // noteTimeout notes that a request would have failed only after d. A condition is polled for a fixed time, which
 // includes the timeouts of its first poll. So its later polls add no timeout, and their ticks overlap with that time.
-func (w *World) noteTimeout(c world.Call, d time.Duration) {
+func (w *Backend) noteTimeout(c world.Call, d time.Duration) {
 	clock := &w.real
 	isProbe := c.Agent == world.ProbeAgent
 	switch elapsed := w.time() - clock.lastTimeout; {
@@ -166,7 +166,7 @@ func (w *World) noteTimeout(c world.Call, d time.Duration) {
 
 // noteElection notes when real nodes would have replaced the Region's current leader, or its lack of one.
 func (s *simRegion) noteElection() {
-	now := s.world.realTime()
+	now := s.backend.realTime()
 	s.realElectedAt, s.usuallyElectedAt = now+electionTime, now+usualElectionTime
 	if old := s.leader(); old != nil && old.down {
 		s.realElectedAt, s.usuallyElectedAt = now+failoverTime, now+failoverTime
@@ -176,14 +176,14 @@ func (s *simRegion) noteElection() {
 // awaitElection notes that the current step would wait for the Region's leader, but for no longer than limit. It
 // counts the usual time, because an overestimate would fail reads that real nodes serve.
 func (s *simRegion) awaitElection(limit time.Duration) {
-	w := s.world
+	w := s.backend
 	w.waitUntil(min(s.usuallyElectedAt, w.realTime()+limit))
 	s.realElectedAt = min(s.realElectedAt, w.realTime())
 }
 
 // discountIdle notes that a clock advance has spent d of virtual time on waiting, which real nodes do not. It leaves
 // a node without a leader enough time to have noticed that.
-func (w *World) discountIdle(d time.Duration) {
+func (w *Backend) discountIdle(d time.Duration) {
 	lacksLeader := func(s *simRegion) bool { return s.leader() == nil }
 	if slices.ContainsFunc(w.regions, lacksLeader) { // a real advance waits for it
 		return
@@ -199,7 +199,7 @@ func (w *World) discountIdle(d time.Duration) {
 
 // reportElection reports a step that depends on who leads the Region, if real nodes may still be voting.
 func (s *simRegion) reportElection(ctx context.Context) {
-	if s.leader() != nil && s.world.realTime() < s.realElectedAt {
+	if s.leader() != nil && s.backend.realTime() < s.realElectedAt {
 		caveat.Report(ctx, caveat.Election)
 	}
 }
@@ -207,7 +207,7 @@ func (s *simRegion) reportElection(ctx context.Context) {
 // reportNoResponse is reportCaveats for a request that no running node can receive. name is that of the node which
 // the request names, if any.
 func (s *simRegion) reportNoResponse(ctx context.Context, c world.Call, name string) {
-	w := s.world
+	w := s.backend
 	isQueued := slices.ContainsFunc(s.nodes, func(n *node) bool {
 		gatewayUsesIt := name == "" && n.timeWithoutLeader() < readyWithoutLeader+stalenessSlack
 		return n.paused && (n.name == name || gatewayUsesIt)
@@ -248,7 +248,7 @@ func (x exchange) allowsStale() bool { return !x.needsLeader() && !x.usesLease()
 func (n *node) timeToFail(x exchange) time.Duration {
 	exceedsBound := x.want.Level == region.Bounded && n.timeWithoutLeader() > x.want.Age
 	leader := n.region.leader()
-	knowsLeader := leader != nil && leader.dials(n)
+	knowsLeader := leader != nil && leader.canDial(n)
 	switch {
 	case !n.caughtUp && x.Node != "":
 		return 0
@@ -308,7 +308,7 @@ func (n *node) reportCaveats(ctx context.Context, c world.Call, status int, body
 }
 
 func (n *node) reportWithLeader(ctx context.Context, x exchange) {
-	s, w := n.region, n.region.world
+	s, w := n.region, n.region.backend
 	mayMissWrites := x.allowsStale() && x.want.Level != region.SessionOnly
 	if mayMissWrites && w.realTime() < n.rejoin.realDoneAt && n.rejoinMatters(x) {
 		caveat.Report(ctx, caveat.CatchUp)
@@ -338,7 +338,7 @@ func (n *node) reportWithLeader(ctx context.Context, x exchange) {
 }
 
 func (n *node) reportWithoutLeader(ctx context.Context, x exchange) {
-	w := n.region.world
+	w := n.region.backend
 	elapsed := n.timeWithoutLeader()
 	limit, limited := n.stalenessLimit(x)
 	switch {
@@ -391,7 +391,7 @@ type rejoin struct {
 
 func (n *node) noteRejoin() {
 	n.rejoin = rejoin{
-		realDoneAt: n.region.world.realTime() + electionTime,
+		realDoneAt: n.region.backend.realTime() + electionTime,
 		outage:     n.timeWithoutLeader(),
 		wasBehind:  n.isBehind(),
 	}
@@ -423,9 +423,9 @@ func (n *node) lacksSession(x exchange) bool {
 
 // hasExpiredPartition reports whether a partition inside the Region would have expired on real nodes.
 func (s *simRegion) hasExpiredPartition() bool {
-	return slices.ContainsFunc(s.world.faults, func(f activeFault) bool {
+	return slices.ContainsFunc(s.backend.faults, func(f activeFault) bool {
 		inside := covers(s.name, f.From) && covers(s.name, f.To)
-		return inside && f.Kind == world.Partition && f.For > 0 && s.world.realTime() >= f.realSince+f.For
+		return inside && f.Kind == world.Partition && f.For > 0 && s.backend.realTime() >= f.realSince+f.For
 	})
 }
 
@@ -445,22 +445,23 @@ func (s *simRegion) latencyTo(peer *simRegion) time.Duration {
 	if s == peer {
 		return 0
 	}
-	return max(s.world.link(s.endpoint(), peer.endpoint()).latency, s.world.link(peer.endpoint(), s.endpoint()).latency)
+	from, to := s.endpoint(), peer.endpoint()
+	return max(s.backend.link(from, to).latency, s.backend.link(to, from).latency)
 }
 
 // noteUse notes that the Region has an update for peer. Real Regions in one process connect only then.
 func (s *simRegion) noteUse(peer *simRegion) {
-	w, pair := s.world, pairOf(s, peer)
+	w, pair := s.backend, pairOf(s, peer)
 	if _, used := w.connections[pair]; !used {
-		w.connections[pair] = connection{receiver: peer, openAt: w.time() + handshakeTrips*s.latencyTo(peer)}
+		w.connections[pair] = connection{receiver: peer, openAt: w.time() + handshakeMessages*s.latencyTo(peer)}
 	}
 }
 
 // noteConverged notes that a step has waited for the Region's replication, and so for its connections.
 func (s *simRegion) noteConverged() {
-	for _, peer := range s.world.regions {
-		if _, used := s.world.connections[pairOf(s, peer)]; used {
-			s.world.connections[pairOf(s, peer)] = connection{}
+	for _, peer := range s.backend.regions {
+		if _, used := s.backend.connections[pairOf(s, peer)]; used {
+			s.backend.connections[pairOf(s, peer)] = connection{}
 		}
 	}
 }

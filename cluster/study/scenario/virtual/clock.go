@@ -16,7 +16,7 @@ const (
 
 // Advance implements world.World. It jumps to the earliest deadline in any Region, runs the work
 // that is due, lets replication finish, and repeats.
-func (w *World) Advance(ctx context.Context, d time.Duration) error {
+func (w *Backend) Advance(ctx context.Context, d time.Duration) error {
 	w.drain(ctx)
 	target := w.offset + d.Milliseconds()
 	for w.offset < target {
@@ -38,7 +38,7 @@ func (w *World) Advance(ctx context.Context, d time.Duration) error {
 
 // nextDeadline returns the clock offset at which work is next due in any Region, or limit if that
 // comes first.
-func (w *World) nextDeadline(limit int64) int64 {
+func (w *Backend) nextDeadline(limit int64) int64 {
 	next := limit
 	for _, s := range w.regions {
 		l := s.leader()
@@ -56,7 +56,7 @@ func (w *World) nextDeadline(limit int64) int64 {
 
 // drain runs the simulation until replication has finished or stalled. Otherwise the next jump of the clock could
 // make a handoff time out.
-func (w *World) drain(ctx context.Context) {
+func (w *Backend) drain(ctx context.Context) {
 	start := w.time()
 	lastProgress := start
 	defer func() { w.discountIdle(w.time() - lastProgress) }()
@@ -80,11 +80,11 @@ func (s *simRegion) replicating() bool {
 		return false
 	}
 	for _, lag := range (relayNotifier{leader}).Lag() {
-		peer := s.world.region(lag.To).leader()
+		peer := s.backend.region(lag.To).leader()
 		if peer == nil || lag.Paused || lag.PendingKeys <= lag.DelayedKeys+lag.SaidKeys {
 			continue
 		}
-		out, back := s.world.link(leader.name, peer.name), s.world.link(peer.name, leader.name)
+		out, back := s.backend.link(leader.name, peer.name), s.backend.link(peer.name, leader.name)
 		healed := out == link{} && back == link{} // the next probe will bring the link up
 		if !out.severed && !back.severed && (lag.LinkUp || healed) {
 			return true

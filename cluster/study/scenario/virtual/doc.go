@@ -13,9 +13,9 @@
 // Requests are signed and pass through the production API handler (package awsjson), without a
 // socket. Audit records and access explanations work as on a real node.
 //
-// Time advances by one tick in Pass, and by larger steps in Advance. Requests take no virtual time.
+// Time advances by one tick in RunInterval, and by larger steps in Advance. Requests take no virtual time.
 //
-// A family is one multi-Region key: its primary and its replicas.
+// A family is one multi-Region key: its primary and its replicas. A life is a Region's recovery epoch.
 //
 // The package uses no disk or sockets and compiles to WebAssembly. It starts goroutines only for
 // external key store proxies.

@@ -25,12 +25,12 @@ type activeEntry struct {
 }
 
 // FaultTimeline returns the faults so far. It returns none without Options.Remember.
-func (w *World) FaultTimeline(context.Context) ([]timeline.Fault, error) {
+func (w *Backend) FaultTimeline(context.Context) ([]timeline.Fault, error) {
 	return w.history.faults, nil
 }
 
 // recordFaults updates the history after a change of the faults, nodes or replication settings.
-func (w *World) recordFaults() {
+func (w *Backend) recordFaults() {
 	if !w.options.Remember {
 		return
 	}
@@ -58,7 +58,7 @@ func (w *World) recordFaults() {
 }
 
 // activeFaults describes the current faults as a real cluster's history does.
-func (w *World) activeFaults() []faultlog.Fault {
+func (w *Backend) activeFaults() []faultlog.Fault {
 	list := faultlog.Replication(w.settings.Current())
 	for _, f := range w.faults {
 		list = append(list, faultlog.Network(f.rule()))

@@ -31,7 +31,7 @@ type link struct {
 }
 
 // link combines faults as real nodes do: delays add up, and probabilities are independent.
-func (w *World) link(src, dst string) (l link) {
+func (w *Backend) link(src, dst string) (l link) {
 	for _, f := range w.faults {
 		if !f.applies(src, dst) {
 			continue
@@ -77,10 +77,10 @@ func (f activeFault) applies(src, dst string) bool {
 func (s *simRegion) endpoint() string { return cmp.Or(s.leaderName(), s.name) }
 
 // chance returns true with probability p.
-func (w *World) chance(p float64) bool { return p > 0 && w.random.Float64() < p }
+func (w *Backend) chance(p float64) bool { return p > 0 && w.random.Float64() < p }
 
 // enqueue schedules a packet for delivery, unless an injected Drop fault discards it.
-func (w *World) enqueue(p packet) {
+func (w *Backend) enqueue(p packet) {
 	p.sender, p.sentAt = p.src.endpoint(), w.time()
 	l := w.link(p.sender, p.dst.endpoint())
 	if w.chance(l.drop) {
@@ -101,7 +101,7 @@ func (w *World) enqueue(p packet) {
 
 // limitDelays shortens the trip of each packet in flight to the longest that its link now allows, so that no delay
 // outlasts its fault.
-func (w *World) limitDelays() {
+func (w *Backend) limitDelays() {
 	for i, p := range w.inFlight {
 		l := w.link(p.sender, p.dst.endpoint())
 		w.inFlight[i].at = min(p.at, p.sentAt+w.options.Latency+l.latency+l.jitter)
@@ -111,7 +111,7 @@ func (w *World) limitDelays() {
 // deliver passes all due packets to their destination Regions in arrival order. Packets on a
 // partitioned or paused link are dropped silently. If the destination has no running leader, the
 // sender of a message receives relay.Lost.
-func (w *World) deliver(ctx context.Context) {
+func (w *Backend) deliver(ctx context.Context) {
 	var arrived []packet
 	w.inFlight = slices.DeleteFunc(w.inFlight, func(p packet) bool {
 		if p.at <= w.time() {

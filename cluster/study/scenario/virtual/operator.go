@@ -15,7 +15,7 @@ import (
 
 // FenceLost implements world.World. Every other Region that has a leader records that the given
 // Region is permanently lost.
-func (w *World) FenceLost(ctx context.Context, region string, force bool) error {
+func (w *Backend) FenceLost(ctx context.Context, region string, force bool) error {
 	lost := w.region(region)
 	if lost == nil {
 		return fmt.Errorf("unknown Region %q", region)
@@ -35,7 +35,7 @@ func (w *World) FenceLost(ctx context.Context, region string, force bool) error 
 
 // ForcePromote makes a replica key the primary without the old primary's agreement. It implements
 // world.World.
-func (w *World) ForcePromote(ctx context.Context, account, key, region string, force bool) error {
+func (w *Backend) ForcePromote(ctx context.Context, account, key, region string, force bool) error {
 	s := w.region(region)
 	if s == nil || s.leader() == nil {
 		return fmt.Errorf("the Region %q does not exist or has no leader", region)
@@ -75,11 +75,11 @@ func asRejection(err error) error {
 
 // Proxy changes the settings of the external key store (XKS) proxy for host. It implements
 // world.World.
-func (w *World) Proxy(_ context.Context, host string, change func(*xksproxy.Settings) error) error {
+func (w *Backend) Proxy(_ context.Context, host string, change func(*xksproxy.Settings) error) error {
 	return w.proxies.Change(host, change)
 }
 
 // keyManager returns an XKS client that connects a custom key store to the in-memory proxies.
-func (w *World) keyManager(store keymanager.Settings) keymanager.Manager {
+func (w *Backend) keyManager(store keymanager.Settings) keymanager.Manager {
 	return xks.New(store, w.proxies.Options())
 }

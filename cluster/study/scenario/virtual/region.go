@@ -22,7 +22,7 @@ import (
 
 // simRegion is a simulated Region: a group of nodes that share an in-memory replicated log.
 type simRegion struct {
-	world     *World
+	backend   *Backend
 	name      string
 	place     keyengine.Place
 	ring      *keyring.Ring
@@ -62,15 +62,15 @@ type node struct {
 	triedLease bool // since lostAt, it has failed a read that a real node either serves at once or holds for seconds
 
 	// See overlookedLeader.
-	staysInOffice  bool // it led, and has been able to connect to a majority ever since
+	remainsLeader  bool // it led, and has been able to connect to a majority ever since
 	missedHandover bool // see noteHandover
 }
 
 // newSimRegion creates a simulated Region and boots its nodes. Each node has its own store, to which
 // it applies one shared in-memory log. The caller must call applyFaults, which elects a leader.
-func newSimRegion(w *World, name string, ring *keyring.Ring) *simRegion {
+func newSimRegion(w *Backend, name string, ring *keyring.Ring) *simRegion {
 	s := &simRegion{
-		world:   w,
+		backend: w,
 		name:    name,
 		ring:    ring,
 		signers: map[string]*sigv4.Signer{},
@@ -118,24 +118,24 @@ func (n *node) boot() {
 	// A manual Region runs no background loops; the simulation drives it.
 	n.core = region.NewManual(region.Config{
 		Place:       s.place,
-		Regions:     s.world.Regions(),
+		Regions:     s.backend.Regions(),
 		Node:        n.name,
 		Nodes:       len(s.nodes),
 		OtherNodes:  others,
 		Store:       n.store,
 		Log:         s.group.Node(n.index),
 		Ring:        s.ring,
-		Directory:   func() *identity.Directory { return s.world.iam.directory },
+		Directory:   func() *identity.Directory { return s.backend.iam.directory },
 		Peers:       peers{n},
 		Primitives:  builtin.Set(),
-		Generator:   s.world.options.Generator,
-		Random:      s.world.ids,
-		DrawID:      s.world.drawID,
-		Wall:        s.world.wall,
+		Generator:   s.backend.options.Generator,
+		Random:      s.backend.ids,
+		DrawID:      s.backend.generateID,
+		Wall:        s.backend.wall,
 		Logger:      slog.New(slog.DiscardHandler),
 		Record:      audit,
-		KeyManagers: s.world.keyManager,
-		Replication: &s.world.settings,
+		KeyManagers: s.backend.keyManager,
+		Replication: &s.backend.settings,
 		Able: func(context.Context) (uint32, error) { // the highest feature level that all nodes support
 			return keyengine.FeatureLevel, nil
 		},
@@ -147,7 +147,7 @@ func (n *node) boot() {
 	}, func() bool { return n.following })
 	n.api = awsjson.New(awsjson.Config{
 		Dispatch:  n.dispatch,
-		RequestID: s.world.requestID,
+		RequestID: s.backend.requestID,
 		Node:      n.name,
 		Verifier:  s.verifier,
 		Observe: func(o awsjson.Outcome) { // audits the requests that are rejected before they reach core
@@ -172,9 +172,9 @@ func (s *simRegion) leader() *node {
 // syncClock applies the simulation's clock offset to a new leader, in case the clock advanced while
 // the Region had none.
 func (s *simRegion) syncClock() {
-	if l := s.leader(); l != nil && s.world.offset > 0 {
+	if l := s.leader(); l != nil && s.backend.offset > 0 {
 		// Idempotent; if this leader fails, the next one retries.
-		_ = l.core.AdvanceClock(context.Background(), s.world.offset)
+		_ = l.core.AdvanceClock(context.Background(), s.backend.offset)
 	}
 }
 
@@ -195,7 +195,7 @@ func (s *simRegion) flushUsage(ctx context.Context) {
 }
 
 // Act kills, stops, starts, restarts, pauses or resumes the target nodes. It implements world.World.
-func (w *World) Act(ctx context.Context, act world.Act, targets ...string) error {
+func (w *Backend) Act(ctx context.Context, act world.Act, targets ...string) error {
 	var nodes []*node
 	for _, target := range targets {
 		names, err := w.Resolve(ctx, target)
@@ -237,7 +237,7 @@ func (w *World) Act(ctx context.Context, act world.Act, targets ...string) error
 	return nil
 }
 
-// drawID keeps the checksum out of key IDs. Lag delays depend on the ID, so a seed's results would change with it.
-func (w *World) drawID(_ string, b []byte) {
+// generateID keeps the checksum out of key IDs. Lag delays depend on the ID, so a seed's results would change with it.
+func (w *Backend) generateID(_ string, b []byte) {
 	_, _ = w.ids.Read(b) // ChaCha8.Read never fails
 }

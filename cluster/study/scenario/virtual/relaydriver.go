@@ -31,8 +31,8 @@ type inboundMessage struct {
 	id   uint64
 }
 
-// secrets holds unwrapped key material in transit between simulated Regions.
-type secrets map[family.MaterialID]primitive.Material
+// keyMaterials holds unwrapped key material in transit between simulated Regions.
+type keyMaterials map[family.MaterialID]primitive.Material
 
 // driveRelay feeds events to the leader's relay, the state machine of cross-Region replication, and
 // performs the I/O that it requests: messages, responses and log proposals. It repeats until no event,
@@ -43,7 +43,7 @@ func (s *simRegion) driveRelay(ctx context.Context, events ...relay.Event) {
 		return
 	}
 	if s.relay == nil { // a new leader starts with a new relay
-		fresh := relay.New(s.name, s.world.Regions(), relayState{s, leader}, s.world.random.Uint64())
+		fresh := relay.New(s.name, s.backend.Regions(), relayState{s, leader}, s.backend.random.Uint64())
 		s.relayDriver = relayDriver{relay: fresh, inbound: map[uint64]inboundMessage{}}
 		// Report the replicas whose creation the previous leader left unfinished as changed, to resume that.
 		leader.repl.View(func(v *keyengine.View) { s.changed = relay.Unfinished(v.Families()) })
@@ -51,11 +51,11 @@ func (s *simRegion) driveRelay(ctx context.Context, events ...relay.Event) {
 	current := s.relay
 	for {
 		events = s.drainChanges(events)
-		timerDue := s.wake <= s.world.time() // s.wake is when the relay asked to run again
+		timerDue := s.wake <= s.backend.time() // s.wake is when the relay asked to run again
 		if len(events) == 0 && !timerDue {
 			return
 		}
-		work := current.Step(s.world.time(), events...)
+		work := current.Step(s.backend.time(), events...)
 		s.wake = work.Wake
 		events = nil
 		for _, m := range work.Messages {
@@ -73,7 +73,7 @@ func (s *simRegion) driveRelay(ctx context.Context, events ...relay.Event) {
 			materials, wrapped := s.wrap(leader, p) // encrypt received key material for storage here
 			err := leader.repl.Propose(ctx, p.Engine(materials), wrapped)
 			if err == nil {
-				s.world.received++
+				s.backend.received++
 			}
 			if s.relay != current {
 				return // the leader changed during the proposal
@@ -98,7 +98,7 @@ func (d *relayDriver) drainChanges(events []relay.Event) []relay.Event {
 // send attaches key material or anti-entropy entries to a relay message and puts it on the
 // simulated network.
 func (s *simRegion) send(l *node, m *relay.Message) {
-	p := packet{src: s, dst: s.world.region(m.To)}
+	p := packet{src: s, dst: s.backend.region(m.To)}
 	switch body := m.Body.(type) {
 	case *family.ReceiveRecord:
 		s.noteUse(p.dst)
@@ -111,7 +111,7 @@ func (s *simRegion) send(l *node, m *relay.Message) {
 		p.entries = s.entries(l, m.To)
 	}
 	p.event = m
-	s.world.enqueue(p)
+	s.backend.enqueue(p)
 }
 
 // respond sends the relay's response to the requesting Region under the original message ID.
@@ -122,14 +122,14 @@ func (s *simRegion) respond(l *node, a *relay.Answer) {
 	if a.Record != nil {
 		a.Record, a.Secrets = s.attachMaterial(l, a.Record)
 	}
-	s.world.enqueue(packet{src: s, dst: q.from, event: a})
+	s.backend.enqueue(packet{src: s, dst: q.from, event: a})
 }
 
 // attachMaterial returns a copy of a replicated key record together with its unwrapped key
 // material. Materials that are no longer stored are omitted from both.
-func (s *simRegion) attachMaterial(l *node, r *family.ReceiveRecord) (*family.ReceiveRecord, secrets) {
+func (s *simRegion) attachMaterial(l *node, r *family.ReceiveRecord) (*family.ReceiveRecord, keyMaterials) {
 	record := *r
-	var unwrapped secrets
+	var unwrapped keyMaterials
 	record.Carried, unwrapped = s.unwrap(l, keyengine.Ref{Account: r.Record.Account, KeyID: r.Record.KeyID}, r.Carried)
 	return &record, unwrapped
 }
@@ -150,7 +150,7 @@ func (s *simRegion) receive(ctx context.Context, p packet) {
 	case *relay.Message:
 		if _, ok := e.Body.(relay.Compare); ok {
 			s.sendSummaries(p.src, e.ID)
-			// The relay never sees this request, so report its sender and the sender's life (recovery epoch).
+			// The relay never sees this request, so report its sender and the sender's life.
 			s.driveRelay(ctx, relay.PeerSeen{From: e.From, Life: e.Life}, mismatch)
 			return
 		}
@@ -168,7 +168,7 @@ func (s *simRegion) receive(ctx context.Context, p packet) {
 // sendSummaries responds to peer's anti-entropy request with this Region's summaries of their shared keys.
 func (s *simRegion) sendSummaries(peer *simRegion, requestID uint64) {
 	leader := s.leader()
-	s.world.enqueue(packet{
+	s.backend.enqueue(packet{
 		src: s, dst: peer, entries: s.entries(leader, peer.name),
 		event: &relay.Answer{From: s.name, To: peer.name, Life: leader.repl.Life(), ID: requestID},
 	})
@@ -192,7 +192,7 @@ func (s *simRegion) compareEntries(peer string, theirs []relay.Entry) (repairs [
 // and returns the IDs of the rest.
 func (s *simRegion) unwrap(
 	l *node, ref keyengine.Ref, ids []family.MaterialID,
-) (found []family.MaterialID, unwrapped secrets) {
+) (found []family.MaterialID, unwrapped keyMaterials) {
 	spec := l.family(ref).Shared.Spec
 	for _, id := range ids {
 		var leaf uint64
@@ -204,7 +204,7 @@ func (s *simRegion) unwrap(
 		}
 		if m, err := s.ring.Unwrap(leaf, s.binding(ref, id, spec), wrapped); err == nil {
 			if unwrapped == nil {
-				unwrapped = secrets{}
+				unwrapped = keyMaterials{}
 			}
 			unwrapped[id] = m
 			found = append(found, id)
@@ -221,7 +221,7 @@ func (s *simRegion) wrap(l *node, p *relay.Proposal) (materials []keyengine.NewM
 	if r, ok := p.Command.(family.ReceiveRecord); ok {
 		spec = r.Record.Spec
 	}
-	received, _ := p.Secrets.(secrets)
+	received, _ := p.Secrets.(keyMaterials)
 	for _, id := range p.Carried() {
 		m, ok := received[id]
 		if !ok || slices.Contains(local.Held, id) {

@@ -46,7 +46,7 @@ func (a relayState) Obligations(to string) iter.Seq[keyengine.Ref] {
 	return slices.Values(refs)
 }
 
-// Life returns the recovery epoch recorded for a Region. It implements relay.State.
+// Life returns the life recorded for a Region. It implements relay.State.
 func (a relayState) Life(of string) (life uint64) {
 	if of == a.simRegion.name {
 		return a.repl.Life()
@@ -55,7 +55,7 @@ func (a relayState) Life(of string) (life uint64) {
 	return life
 }
 
-// Lives returns the recovery epoch recorded for each peer Region. It implements relay.State.
+// Lives returns the life recorded for each peer Region. It implements relay.State.
 func (a relayState) Lives() (lives []family.Life) {
 	a.repl.View(func(v *keyengine.View) { lives = v.Lives() })
 	return lives
@@ -90,7 +90,7 @@ func (a relayState) Now() int64 { return a.repl.Now() }
 // Dues returns when the simulated replication delays allow a key's updates to be sent. It
 // implements relay.State.
 func (a relayState) Dues(ref keyengine.Ref, to string, c relay.Confirmed) relay.Dues {
-	profile := a.world.settings.Current().Lag
+	profile := a.backend.settings.Current().Lag
 	if profile.Instant() {
 		return relay.Dues{}
 	}
@@ -98,7 +98,7 @@ func (a relayState) Dues(ref keyengine.Ref, to string, c relay.Confirmed) relay.
 }
 
 // Paused reports whether replication with a peer Region is paused. It implements relay.State.
-func (a relayState) Paused(to string) bool { return a.world.settings.Pauses(a.simRegion.name, to) }
+func (a relayState) Paused(to string) bool { return a.backend.settings.Pauses(a.simRegion.name, to) }
 
 // precheckTimeout is the longest round-trip time at which ReplicateKey or UpdatePrimaryRegion still
 // gets a response to its advance check (precheck) in the target Region.
@@ -135,7 +135,7 @@ func (r relayNotifier) LevelRaised() { r.region.settingsChanged = true }
 func (r relayNotifier) Consent(
 	ctx context.Context, dst string, pre replication.ConsentRequest,
 ) (agreed bool, fault *kmsapi.Error) {
-	w, src := r.region.world, r.region.name
+	w, src := r.region.backend, r.region.name
 	other := w.region(dst)
 	if other == nil || w.settings.Pauses(src, dst) {
 		return false, nil
@@ -175,9 +175,9 @@ func (r relayNotifier) Lag() []relay.Lag {
 	return r.region.relay.Lag()
 }
 
-// Owed counts the keys that a Region has yet to replicate, plus its links that are down. It
+// PendingKeys counts the keys that a Region has yet to replicate, plus its links that are down. It
 // implements world.World.
-func (w *World) Owed(ctx context.Context, region string) (pending int, err error) {
+func (w *Backend) PendingKeys(ctx context.Context, region string) (pending int, err error) {
 	s := w.region(region)
 	if s == nil || s.leader() == nil {
 		return 0, errUnreachable

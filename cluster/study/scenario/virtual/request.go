@@ -31,7 +31,7 @@ const (
 
 // Call implements world.World. It signs the request and passes it to a node's production API
 // handler.
-func (w *World) Call(ctx context.Context, c world.Call) (world.Response, error) {
+func (w *Backend) Call(ctx context.Context, c world.Call) (world.Response, error) {
 	s := w.region(c.Region)
 	if s == nil {
 		return world.Response{}, fmt.Errorf("unknown Region %q", c.Region)
@@ -75,7 +75,7 @@ func (s *simRegion) signer(c world.Call) (*sigv4.Signer, error) {
 	accessKey := cmp.Or(c.Account, sigv4.DevelopmentAccount)
 	if c.RoleARN != "" {
 		var err error
-		accessKey, err = s.world.iam.accessKey(c.RoleARN)
+		accessKey, err = s.backend.iam.accessKey(c.RoleARN)
 		if err != nil {
 			return nil, fmt.Errorf("define the role %s: %w", c.RoleARN, err)
 		}
@@ -93,7 +93,7 @@ func (s *simRegion) signer(c world.Call) (*sigv4.Signer, error) {
 
 // Signed builds a KMS request and signs it with the simulation's current time. The headers are
 // alternating names and values.
-func (w *World) Signed(
+func (w *Backend) Signed(
 	ctx context.Context, signer *sigv4.Signer, operation string, input []byte, headers ...string,
 ) (*http.Request, error) {
 	r, err := awsjson.NewRequest(ctx, "localhost:4566", operation, input, headers...)
@@ -106,7 +106,7 @@ func (w *World) Signed(
 
 // Send serves an HTTP request like the cluster's gateway, routing it to the Region in its SigV4
 // credential scope.
-func (w *World) Send(r *http.Request) (*http.Response, error) {
+func (w *Backend) Send(r *http.Request) (*http.Response, error) {
 	name := sigv4.ScopeRegion(r)
 	s := w.region(name)
 	if s == nil {
@@ -160,7 +160,7 @@ func (n *node) ready() bool {
 	case !n.caughtUp:
 		return false
 	case n.region.overlookedLeader() != nil: // n serves in its place for as long as it is fresh
-		return n.region.world.time()-n.lostAt < maxCryptoStaleness
+		return n.region.backend.time()-n.lostAt < maxCryptoStaleness
 	case n.timeWithoutLeader() == readyWithoutLeader && !n.led: // a follower notices the loss later than a leader
 		return true
 	}
@@ -182,7 +182,7 @@ type viaGatewayKey struct{}
 
 // serveIfReady is serve behind the gateway.
 func (n *node) serveIfReady(r *http.Request, body []byte) forward.Response {
-	w := n.region.world
+	w := n.region.backend
 	if n.ready() {
 		ctx := context.WithValue(r.Context(), viaGatewayKey{}, true)
 		return n.serve(r.WithContext(ctx), body)

@@ -10,7 +10,7 @@ import (
 )
 
 // Resolve returns the nodes that a Region, a node or a role such as REGION/follower means now.
-func (w *World) Resolve(ctx context.Context, target string) ([]string, error) {
+func (w *Backend) Resolve(ctx context.Context, target string) ([]string, error) {
 	region, _, _ := strings.Cut(target, "/")
 	s := w.region(region)
 	if s != nil && (noderole.Of(target) != "" || target == s.leaderName()) {
@@ -36,7 +36,7 @@ func (w *World) Resolve(ctx context.Context, target string) ([]string, error) {
 
 // ConfirmedLeader returns the Region's leader, or "" if it has none. A simulated leader steps down as soon as it loses
 // its majority. The term is always 0, because the simulation does not run Raft.
-func (w *World) ConfirmedLeader(ctx context.Context, region string) (name string, term uint64) {
+func (w *Backend) ConfirmedLeader(ctx context.Context, region string) (name string, term uint64) {
 	s := w.region(region)
 	if s == nil {
 		return "", 0
@@ -65,7 +65,7 @@ func (s *simRegion) leaderName() string {
 
 // resolvePlace replaces a role with the name of its node. It returns any other place, or a role that no single node
 // has, unchanged.
-func (w *World) resolvePlace(ctx context.Context, place string) string {
+func (w *Backend) resolvePlace(ctx context.Context, place string) string {
 	if noderole.Of(place) == "" {
 		return place
 	}

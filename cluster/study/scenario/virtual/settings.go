@@ -13,12 +13,12 @@ import (
 // replication is paused, the relay sends nothing and the simulated network drops arriving packets.
 
 // SetLag activates a profile of replication delays. It implements world.World.
-func (w *World) SetLag(_ context.Context, p lagprofile.Profile) error {
+func (w *Backend) SetLag(_ context.Context, p lagprofile.Profile) error {
 	return w.updateSettings(func(d *replication.Settings) { d.Lag = p })
 }
 
 // PauseSync pauses or resumes replication to and from a Region. It implements world.World.
-func (w *World) PauseSync(_ context.Context, region string, paused bool) error {
+func (w *Backend) PauseSync(_ context.Context, region string, paused bool) error {
 	regions := []string{region}
 	if region == "" {
 		regions = w.Regions()
@@ -31,7 +31,7 @@ func (w *World) PauseSync(_ context.Context, region string, paused bool) error {
 	})
 }
 
-func (w *World) updateSettings(change func(*replication.Settings)) error {
+func (w *Backend) updateSettings(change func(*replication.Settings)) error {
 	d := w.settings.Current()
 	d.Format, d.Version = replication.SettingsFormat, d.Version+1
 	change(&d)
@@ -45,7 +45,7 @@ func (w *World) updateSettings(change func(*replication.Settings)) error {
 // recordChanges records when multi-Region keys changed, because the configured replication delays
 // count from that time.
 func (n *node) recordChanges(at int64, refs []keyengine.Ref) {
-	profile := n.region.world.settings.Current().Lag
+	profile := n.region.backend.settings.Current().Lag
 	if profile.Instant() {
 		return
 	}

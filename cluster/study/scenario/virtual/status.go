@@ -12,7 +12,7 @@ import (
 
 // Status returns the simulation's state in the format of `meridian status`. The simulation has no
 // processes, so it invents process IDs: zero would mean not running.
-func (w *World) Status(context.Context) (view.Status, error) {
+func (w *Backend) Status(context.Context) (view.Status, error) {
 	s := view.Status{
 		ClusterID:          clusterID,
 		ClockOffsetSeconds: w.offset / 1000, // from milliseconds
@@ -27,7 +27,7 @@ func (w *World) Status(context.Context) (view.Status, error) {
 		s.Faults = append(s.Faults, f.rule())
 	}
 	for i, r := range w.regions {
-		region := view.RegionStatus{Region: r.name, Life: 1} // the recovery epoch; no log is ever lost here
+		region := view.RegionStatus{Region: r.name, Life: 1} // no log is ever lost here
 		leader := r.leader()
 		if leader != nil {
 			region.Leader = leader.name
@@ -60,7 +60,7 @@ func (w *World) Status(context.Context) (view.Status, error) {
 
 // Serves returns an error if the Region has no leader to serve requests. The returned latency is
 // always zero, because simulated requests take no time.
-func (w *World) Serves(_ context.Context, region string) (time.Duration, error) {
+func (w *Backend) Serves(_ context.Context, region string) (time.Duration, error) {
 	if s := w.region(region); s == nil || s.leader() == nil {
 		return 0, errors.New("no leader in Region " + region)
 	}
@@ -69,7 +69,7 @@ func (w *World) Serves(_ context.Context, region string) (time.Duration, error) 
 
 // AllKeyStates returns the state of every key, including its aliases, in each Region that has a
 // running leader. It also returns the names of the other Regions.
-func (w *World) AllKeyStates() (all []adminapi.KeyState, unreachable []string) {
+func (w *Backend) AllKeyStates() (all []adminapi.KeyState, unreachable []string) {
 	for _, s := range w.regions {
 		l := s.leader()
 		if l == nil || l.inactive() {

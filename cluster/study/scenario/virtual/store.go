@@ -140,8 +140,7 @@ func (s *store) StateHash() eventlog.StateHash { return eventlog.StateHash{} }
 // region.Store.
 func (s *store) Time() int64 { return s.at }
 
-// Life implements region.Store. The life (recovery epoch) is always 1, because a simulated Region
-// never loses its log.
+// Life implements region.Store. It is always 1, because a simulated Region never loses its log.
 func (s *store) Life() uint64 { return 1 }
 
 // Born returns the timestamp of the first log record, in Unix milliseconds. It implements

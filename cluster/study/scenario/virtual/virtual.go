@@ -45,17 +45,17 @@ type Options struct {
 	// Logged, if not nil, is called once per log record, when the first node of its Region applies
 	// it.
 	Logged func(region string, seq uint64, record *eventlog.Record)
-	// Remember buffers all events for [World.Events]. It overrides Logged.
+	// Remember buffers all events for [Backend.Events]. It overrides OnLogRecord.
 	Remember bool
-	// Recorded, if not nil, receives each request's audit log lines in the format that real nodes
+	// OnAuditLines, if not nil, receives each request's audit log lines in the format that real nodes
 	// write.
-	Recorded func(line []byte)
+	OnAuditLines func(line []byte)
 	// Generator supplies key material. If it is nil, each node generates material on demand.
 	Generator region.Generator
 }
 
-// World implements world.World as a deterministic simulation in virtual time.
-type World struct {
+// Backend implements world.World as a deterministic simulation in virtual time.
+type Backend struct {
 	options    Options
 	regions    []*simRegion
 	now        atomic.Int64  // virtual time in nanoseconds since epoch()
@@ -80,11 +80,11 @@ type World struct {
 	connections map[regionPair]connection
 }
 
-var _ world.World = (*World)(nil)
+var _ world.World = (*Backend)(nil)
 
 // New creates a simulation and runs it until every Region has a leader and is connected to its
 // peers.
-func New(o Options) (*World, error) {
+func New(o Options) (*Backend, error) {
 	if o.Nodes == 0 {
 		o.Nodes = 1
 	}
@@ -93,7 +93,7 @@ func New(o Options) (*World, error) {
 	}
 	var seed [32]byte
 	binary.BigEndian.PutUint64(seed[:], o.Seed)
-	w := &World{
+	w := &Backend{
 		options:     o,
 		random:      mathrand.New(mathrand.NewPCG(o.Seed, 1)),
 		ids:         mathrand.NewChaCha8(seed),
@@ -101,7 +101,7 @@ func New(o Options) (*World, error) {
 		connections: map[regionPair]connection{},
 		iam:         iamRoles{callers: map[string]*identity.Caller{}},
 	}
-	if o.Remember { // buffer every event for World.Events
+	if o.Remember {
 		w.events = timeline.New(o.Regions...)
 		w.history.lastSeq = map[string]uint64{}
 		w.options.Logged = func(region string, seq uint64, record *eventlog.Record) {
@@ -130,7 +130,7 @@ func New(o Options) (*World, error) {
 
 // Events calls visit for each event logged since the previous call. It does nothing unless
 // Options.Remember is set.
-func (w *World) Events(_ context.Context, visit func(*timeline.Entry) error) error {
+func (w *Backend) Events(_ context.Context, visit func(*timeline.Entry) error) error {
 	for w.events != nil {
 		e, ok := w.events.Next(timeline.WaitNone)
 		if !ok {
@@ -144,13 +144,13 @@ func (w *World) Events(_ context.Context, visit func(*timeline.Entry) error) err
 }
 
 // Name returns the backend's name for the --world flag. It implements world.World.
-func (w *World) Name() string { return "sim" }
+func (w *Backend) Name() string { return "sim" }
 
 // Regions returns the Region names in configuration order. It implements world.World.
-func (w *World) Regions() []string { return slices.Clone(w.options.Regions) }
+func (w *Backend) Regions() []string { return slices.Clone(w.options.Regions) }
 
 // Nodes returns the names of a Region's nodes. It implements world.World.
-func (w *World) Nodes(region string) (names []string) {
+func (w *Backend) Nodes(region string) (names []string) {
 	if s := w.region(region); s != nil {
 		for _, n := range s.nodes {
 			names = append(names, n.name)
@@ -159,8 +159,8 @@ func (w *World) Nodes(region string) (names []string) {
 	return names
 }
 
-// Can implements world.World. The simulation supports every feature but Raft logs.
-func (*World) Can(f world.Feature) error {
+// Supports implements world.World. The simulation supports every feature but Raft logs.
+func (*Backend) Supports(f world.Feature) error {
 	if f == world.RaftLogs {
 		return fmt.Errorf("%w %s, which only real nodes have: use `meridian up`", world.ErrUnsupported, f)
 	}
@@ -172,30 +172,30 @@ func (*World) Can(f world.Feature) error {
 
 // Close implements world.World. It stops the external key store proxies, the simulation's only
 // background work.
-func (w *World) Close() error { return w.proxies.Close() }
+func (w *Backend) Close() error { return w.proxies.Close() }
 
 // Now returns the time elapsed since the backend started. It implements world.World.
-func (w *World) Now() time.Duration { return w.time() - w.start }
+func (w *Backend) Now() time.Duration { return w.time() - w.start }
 
 // time returns the virtual time since the simulation was created.
-func (w *World) time() time.Duration { return time.Duration(w.now.Load()) }
+func (w *Backend) time() time.Duration { return time.Duration(w.now.Load()) }
 
 // wall returns the virtual wall-clock time, which all nodes share.
-func (w *World) wall() time.Time { return epoch().Add(w.time()) }
+func (w *Backend) wall() time.Time { return epoch().Add(w.time()) }
 
 // RegionTime returns the clock used for key dates, in Unix milliseconds: the wall-clock time plus
 // all calls to Advance.
-func (w *World) RegionTime() int64 { return w.wall().UnixMilli() + w.offset }
+func (w *Backend) RegionTime() int64 { return w.wall().UnixMilli() + w.offset }
 
-// Pass implements world.World by running one simulation tick.
-func (w *World) Pass(ctx context.Context) error {
+// RunInterval implements world.World by running one simulation tick.
+func (w *Backend) RunInterval(ctx context.Context) error {
 	w.tick(ctx)
 	return ctx.Err()
 }
 
 // tick advances virtual time by one step. It runs periodic work, delivers due
 // packets, drives each Region's replication, and calls the Meanwhile callbacks.
-func (w *World) tick(ctx context.Context) {
+func (w *Backend) tick(ctx context.Context) {
 	prev := w.time()
 	now := prev + tick
 	w.now.Store(int64(now))
@@ -216,8 +216,8 @@ func (w *World) tick(ctx context.Context) {
 }
 
 // runCallbacks calls each function registered with Meanwhile once.
-func (w *World) runCallbacks(ctx context.Context) {
-	if w.inCallback { // prevent recursion when a callback itself calls Pass
+func (w *Backend) runCallbacks(ctx context.Context) {
+	if w.inCallback { // prevent recursion when a callback itself calls RunInterval
 		return
 	}
 	w.inCallback = true
@@ -229,7 +229,7 @@ func (w *World) runCallbacks(ctx context.Context) {
 
 // Meanwhile implements world.World. It calls f synchronously: immediately, on every tick, and once
 // more in stop.
-func (w *World) Meanwhile(ctx context.Context, f func(context.Context)) (stop func()) {
+func (w *Backend) Meanwhile(ctx context.Context, f func(context.Context)) (stop func()) {
 	p := &f
 	w.callbacks = append(w.callbacks, p)
 	w.runCallbacks(ctx)
@@ -240,12 +240,12 @@ func (w *World) Meanwhile(ctx context.Context, f func(context.Context)) (stop fu
 }
 
 // requestID returns the next deterministic request ID.
-func (w *World) requestID() string {
+func (w *Backend) requestID() string {
 	w.requests++
 	return fmt.Sprintf("request-%d", w.requests)
 }
 
-func (w *World) region(region string) *simRegion {
+func (w *Backend) region(region string) *simRegion {
 	for _, s := range w.regions {
 		if s.name == region {
 			return s
@@ -266,7 +266,7 @@ type activeFault struct {
 
 // Fault injects a network fault. A Region elects a leader only once all links of a list have changed. It implements
 // world.World.
-func (w *World) Fault(ctx context.Context, f world.Fault) error {
+func (w *Backend) Fault(ctx context.Context, f world.Fault) error {
 	ends, err := faultspec.Expand(ctx, f.From, f.To, w.Resolve)
 	if err != nil {
 		return err
@@ -293,7 +293,7 @@ func (w *World) Fault(ctx context.Context, f world.Fault) error {
 
 // Heal removes the network faults between a and b, or all of them if both are empty. It implements
 // world.World.
-func (w *World) Heal(ctx context.Context, a, b string) error {
+func (w *Backend) Heal(ctx context.Context, a, b string) error {
 	// A role may have meant another node when the fault was injected.
 	hasSameNames := func(f activeFault) bool { return f.named == faultspec.Key(a, b) }
 	for _, f := range w.faults {
@@ -312,7 +312,7 @@ func (w *World) Heal(ctx context.Context, a, b string) error {
 	return nil
 }
 
-func (w *World) removeFaults(match func(activeFault) bool) {
+func (w *Backend) removeFaults(match func(activeFault) bool) {
 	if slices.ContainsFunc(w.faults, match) {
 		w.faults = slices.DeleteFunc(w.faults, match)
 		w.limitDelays()
@@ -321,14 +321,14 @@ func (w *World) removeFaults(match func(activeFault) bool) {
 }
 
 // WipeBroker drops all messages in flight between Regions. It implements world.World.
-func (w *World) WipeBroker(context.Context) error {
+func (w *Backend) WipeBroker(context.Context) error {
 	w.inFlight = nil
 	return nil
 }
 
 // applyFaults updates every Region's replicated log after a change to network faults or node
 // processes.
-func (w *World) applyFaults() {
+func (w *Backend) applyFaults() {
 	w.recordFaults()
 	for _, s := range w.regions {
 		s.applyFaults()
@@ -336,7 +336,7 @@ func (w *World) applyFaults() {
 }
 
 // nodesIn returns all nodes of the named Region, or the single named node.
-func (w *World) nodesIn(place string) (nodes []*node) {
+func (w *Backend) nodesIn(place string) (nodes []*node) {
 	for _, s := range w.regions {
 		for _, n := range s.nodes {
 			if place == s.name || place == n.name {
@@ -348,7 +348,7 @@ func (w *World) nodesIn(place string) (nodes []*node) {
 }
 
 // partitioned reports whether a partition blocks traffic from src to dst.
-func (w *World) partitioned(src, dst string) bool { return w.link(src, dst).partitioned }
+func (w *Backend) partitioned(src, dst string) bool { return w.link(src, dst).partitioned }
 
 // covers reports whether place names the given node or the Region that contains it.
 func covers(place, node string) bool { return place == node || strings.HasPrefix(node, place+"/") }

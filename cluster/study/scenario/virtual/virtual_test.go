@@ -20,7 +20,7 @@ const (
 
 // fixture wraps a two-Region simulation with test helpers.
 type fixture struct {
-	*virtual.World
+	*virtual.Backend
 	t *testing.T
 }
 
@@ -81,7 +81,7 @@ func (w fixture) replicate(key string) {
 func (w fixture) pass(d time.Duration) {
 	w.t.Helper()
 	for until := w.Now() + d; w.Now() < until; {
-		w.must(w.Pass(w.t.Context()))
+		w.must(w.RunInterval(w.t.Context()))
 	}
 }
 
@@ -137,7 +137,7 @@ func TestResendAfterBrokerWipe(t *testing.T) {
 	key := w.create()
 	w.pass(time.Second) // wait for the replication link to come up
 	w.replicate(key)
-	w.must(w.Pass(t.Context())) // the update is now in flight
+	w.must(w.RunInterval(t.Context())) // the update is now in flight
 	w.must(w.WipeBroker(t.Context()))
 	w.pass(200 * time.Millisecond)
 	w.checkState(west, "", key, "NotFoundException")
@@ -207,12 +207,12 @@ func TestMeanwhileRunsOnEveryTick(t *testing.T) {
 	calls := 0
 	stop := w.Meanwhile(t.Context(), func(ctx context.Context) {
 		calls++
-		_ = w.Pass(ctx) // must not re-enter the callback
+		_ = w.RunInterval(ctx) // must not re-enter the callback
 	})
-	w.must(w.Pass(t.Context()))
-	w.must(w.Pass(t.Context()))
+	w.must(w.RunInterval(t.Context()))
+	w.must(w.RunInterval(t.Context()))
 	stop()
-	w.must(w.Pass(t.Context()))
+	w.must(w.RunInterval(t.Context()))
 	if calls != 4 {
 		t.Errorf("callback ran %d times, want 4", calls)
 	}
@@ -220,9 +220,9 @@ func TestMeanwhileRunsOnEveryTick(t *testing.T) {
 
 func TestElectionSkipsANodeThatMissedAWrite(t *testing.T) {
 	for _, c := range []struct {
-		name, cutFrom string
-		catchesUp     bool
-		want          string
+		name, partitionedFrom string
+		catchesUp             bool
+		want                  string
 	}{
 		{"isolated", east, false, east + "/3"},
 		{"cut from the leader only", east + "/leader", false, east + "/3"},
@@ -231,7 +231,7 @@ func TestElectionSkipsANodeThatMissedAWrite(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			w, ctx := newFixture(t, 3), t.Context()
-			w.must(w.Fault(ctx, world.Fault{Kind: world.Partition, From: east + "/follower", To: c.cutFrom}))
+			w.must(w.Fault(ctx, world.Fault{Kind: world.Partition, From: east + "/follower", To: c.partitionedFrom}))
 			w.create()
 			if c.catchesUp {
 				w.must(w.Heal(ctx, "", ""))

@@ -2,9 +2,9 @@
 // of processes, in-process nodes, or a virtual-time simulation. The --world flag selects one.
 //
 // Each method has the same meaning on every backend. A backend reports unsupported features through
-// Can.
+// Supports.
 //
-// A World is not safe for concurrent use, except by the function passed to Meanwhile.
+// A Backend is not safe for concurrent use, except by the function passed to Meanwhile.
 package world
 
 import (
@@ -91,7 +91,7 @@ type Fault struct {
 	Latency time.Duration
 	P       float64
 	Jitter  time.Duration // the maximum random deviation from Latency
-	For     time.Duration // how long the fault lasts, as World.Now counts; 0 means until it is healed
+	For     time.Duration // how long the fault lasts, as Backend.Now counts; 0 means until it is healed
 }
 
 // Act is an operation on node processes.
@@ -113,14 +113,14 @@ type Feature string
 // Optional backend capabilities.
 const (
 	Processes         Feature = "kill and start nodes"
-	Pauses            Feature = "pause nodes"
-	Links             Feature = "faults between Regions"
+	ProcessPauses     Feature = "pause nodes"
+	InterRegionFaults Feature = "faults between Regions"
 	IntraRegionFaults Feature = "faults between the nodes of a Region"
 	NodeMessages      Feature = "delay, drop or duplicate messages inside a Region"
 	Brokers           Feature = "wipe the broker"
 	Clock             Feature = "move the time ahead"
-	Syncs             Feature = "pause synchronisation"
-	Lags              Feature = "hold back what Regions tell each other"
+	SyncPauses        Feature = "pause synchronisation"
+	LagProfiles       Feature = "hold back what Regions tell each other"
 	Fencing           Feature = "declare a Region lost for ever"
 	Promoting         Feature = "promote without the old primary's consent"
 	Proxies           Feature = "run a proxy of an external key manager"
@@ -128,7 +128,7 @@ const (
 	IAMRoles          Feature = "send requests as an IAM role"
 )
 
-// World is a backend that scenarios run on. A returned error means that the backend itself failed;
+// World is what scenarios run on. A returned error means that the backend itself failed;
 // KMS API errors are reported in the [Response].
 type World interface {
 	// Name returns the backend's name as used by the --world flag.
@@ -137,8 +137,8 @@ type World interface {
 	// Region's nodes.
 	Regions() []string
 	Nodes(region string) []string
-	// Can returns nil if the backend supports f, and otherwise an error that explains why not.
-	Can(f Feature) error
+	// Supports returns nil if the backend supports f, and otherwise an error that explains why not.
+	Supports(f Feature) error
 
 	// Call sends a KMS API request and waits for the response.
 	Call(ctx context.Context, c Call) (Response, error)
@@ -173,13 +173,13 @@ type World interface {
 	// the proxy if necessary.
 	Proxy(ctx context.Context, host string, change func(*xksproxy.Settings) error) error
 
-	// Owed returns the number of keys that a Region still has to replicate to its peers, plus one
+	// PendingKeys returns the number of keys that a Region still has to replicate to its peers, plus one
 	// for each link that is down. It fails if the Region has no reachable leader.
-	Owed(ctx context.Context, region string) (int, error)
+	PendingKeys(ctx context.Context, region string) (int, error)
 
-	// Pass lets the backend run for one polling interval; callers use it instead of sleeping. Now
+	// RunInterval lets the backend run for one polling interval; callers use it instead of sleeping. Now
 	// returns the backend's elapsed time, which may be virtual.
-	Pass(ctx context.Context) error
+	RunInterval(ctx context.Context) error
 	Now() time.Duration
 	// Meanwhile calls f repeatedly in the background until stop is called.
 	Meanwhile(ctx context.Context, f func(context.Context)) (stop func())
@@ -195,11 +195,11 @@ type RejectedError struct{ Reason string }
 // Error implements error.
 func (r *RejectedError) Error() string { return r.Reason }
 
-// ErrUnsupported is wrapped by the errors that World.Can returns.
+// ErrUnsupported is wrapped by the errors that Backend.Supports returns.
 var ErrUnsupported = errors.New("this backend cannot")
 
-// Kept is a World that can be a cluster with keys and faults of the user's.
-type Kept interface {
+// UserCluster is a Backend that can be a cluster with keys and faults of the user's.
+type UserCluster interface {
 	// Begin notes those keys and faults before the first step. advance is the sum of the scenario's clock advances.
 	// Close then restores the faults. Begin and Advance return ErrUsersKeys rather than destroy one of the keys.
 	Begin(ctx context.Context, advance time.Duration) error

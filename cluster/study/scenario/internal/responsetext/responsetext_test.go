@@ -53,7 +53,7 @@ func TestLines(t *testing.T) {
 	}
 }
 
-func TestLongListIsCut(t *testing.T) {
+func TestLongListIsTruncated(t *testing.T) {
 	for entries, want := range map[int]string{50: "  KeyId=1", 1000: "  and 950 more, which --responses shows"} {
 		output := `{"Keys":[` + strings.Repeat(`{"KeyId":"1"},`, entries-1) + `{"KeyId":"1"}]}`
 		lines := Lines("ListKeys", []byte(output), nil)

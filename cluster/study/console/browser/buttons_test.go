@@ -42,7 +42,7 @@ func TestRaftLessonKeepsTheUsersFaults(t *testing.T) {
 	address, _ := startBinary(t, "up", []string{east, west, farRegion}, 3, "--election-timeout", "3s")
 	control(t, address, farDelay)
 	p := inspector{open(t, address+"/_meridian/?story=an-entry-is-overwritten", 1280, 800)}
-	p.turnTo(0)
+	p.goToPage(0)
 	control(t, address, `POST /faults {"kind": "drop", "probability": 0.01, "a": "eu-west-1", "b": "ap-southeast-2"}`)
 	value[bool](p.page, `import('/_meridian/console/tell.js').then(({ onward }) => (onward(1), onward(1), onward(1), true))`)
 	p.waitText("#stage .main", "Heal all links")
@@ -67,7 +67,7 @@ func TestFailedLessonNamesTheUsersFaults(t *testing.T) {
 	p, address := openView(t, "/lessons", farRegion)
 	control(t, address, farDelay)
 	p.pressButton("What is lost when a Region fails?")
-	p.turnTo(0)
+	p.goToPage(0)
 	editState(p.page, `state.lesson.steps = [{ text: 'check', got: 'no', hint: 'a busy machine' }]`)
 	p.waitText("#own-faults", "delay")
 	p.wantNoText("#tell", "busy machine")
@@ -77,7 +77,7 @@ func TestDelayedRaftLessonRunsOrNamesTheDelay(t *testing.T) {
 	address, _ := startBinary(t, "up", []string{east, west}, 3)
 	control(t, address, `POST /faults {"kind": "delay", "latency": "300ms", "a": "us-east-1", "b": "eu-west-1"}`)
 	p := open(t, address+"/_meridian/?story=an-entry-is-overwritten", 1280, 800)
-	p.turnTo(0)
+	p.goToPage(0)
 	value[bool](p, `import('/_meridian/console/acts.js').then(({ ask }) => ask('next?part=9', {})).then(() => true)`)
 	p.until("the lesson has ended", `!state.lesson.playing`)
 	if value[string](p, `state.lesson.verdict`) != "passed" {
@@ -91,7 +91,7 @@ func TestDelayedRaftLessonRunsOrNamesTheDelay(t *testing.T) {
 func TestLessonPageOutlastsTheUsersFault(t *testing.T) {
 	address := startServer(t, "serve", farRegion)
 	p := open(t, address+"/_meridian/?story=one-region-of-an-envelope-is-down", 1280, 900)
-	p.turnTo(0)
+	p.goToPage(0)
 	sentence := p.text("#sentence")
 	control(t, address, farPartition)
 	p.waitText("#injected-faults", "partition")

@@ -21,7 +21,7 @@ func (w *roleFixture) useIdentity(file string) func(keyengine.Facts) keyengine.F
 	}
 	apply := func(f keyengine.Facts) keyengine.Facts {
 		f.Identify = func(name string) (string, bool) { return d.Identify("aws", name) }
-		f.Asker.Accounts = d
+		f.Auth.Accounts = d
 		return f
 	}
 	w.admin = apply(w.admin)
@@ -205,14 +205,14 @@ accounts:
 			condition = `{"Null":{"` + c.key + `":"true"}}`
 		}
 		f := withIdentity(w.caller(t, policy.User, "user/u", other, nil, `{"Effect":"Allow","Action":"kms:*","Resource":"*","Condition":`+condition+`}`))
-		f.Asker.ViaService = c.via
+		f.Auth.ViaService = c.via
 		if c.source != "" {
-			f.Asker.Context = policy.Values{"aws:sourceaccount": {c.source}}
+			f.Auth.Context = policy.Values{"aws:sourceaccount": {c.source}}
 		}
 		if err := w.try(t, w.s, f, c.op, listGrants); err != nil {
 			t.Errorf("%+v: %v", c, err)
 		}
-		if keys := f.Asker.Policies.Identity[0].UnsupportedKeys(); keys != nil {
+		if keys := f.Auth.Policies.Identity[0].UnsupportedKeys(); keys != nil {
 			t.Errorf("%q is reported as unsupported", keys)
 		}
 	}

@@ -14,7 +14,7 @@ func TestAliasEventualConsistency(t *testing.T) {
 	w := newFixture("us-east-1")
 	s := w.byRegion["us-east-1"]
 	f := w.caller(t, policy.User, "user/admin", account, nil, allow("kms:*", "*"))
-	f.Asker.UnseenAlias = func(in, name string, age int64) bool {
+	f.Auth.HideAlias = func(in, name string, age int64) bool {
 		if in != account || name != "alias/orders" {
 			t.Errorf("unexpected lookup of %s in account %s", name, in)
 		}
@@ -71,8 +71,8 @@ func TestChangeAfterRequestClockHasAgeZero(t *testing.T) {
 	} {
 		f := w.caller(t, policy.User, "user/u", account, nil, allow("kms:DescribeKey", "*"))
 		f.Now = w.now - 5
-		f.Asker.UnseenAlias = func(_, _ string, age int64) bool { return age < c.aliasLag }
-		f.Asker.Unseen = func(_ keyengine.GrantRef, age int64) bool { return age < c.grantLag }
+		f.Auth.HideAlias = func(_, _ string, age int64) bool { return age < c.aliasLag }
+		f.Auth.HideGrant = func(_ keyengine.GrantRef, age int64) bool { return age < c.grantLag }
 		err := w.try(t, s, f, "Encrypt", `{"KeyId":"alias/a","Plaintext":"eA=="}`)
 		if got := codeOf(err); got != c.want {
 			t.Errorf("with lags of %d ms for aliases and %d ms for grants: error %q, want %q",

@@ -9,7 +9,7 @@ import (
 
 // This file implements authorization. Each operation authorizes after finding its key and before
 // checking the key's state, so a denied caller learns nothing about the key. Internal requests (nil
-// Facts.Asker) skip authorization.
+// Facts.Auth) skip authorization.
 
 // authCheck bundles the inputs of one policy evaluation so that they need a single allocation.
 type authCheck struct {
@@ -28,7 +28,7 @@ func (t *target) authorizeFromCiphertext(f Facts, op string) error { return t.ch
 
 // checkAccess evaluates the policies and grants that govern op on the key.
 func (t *target) checkAccess(f Facts, op string, fromCiphertext bool) error {
-	a := f.Asker
+	a := f.Auth
 	if a == nil {
 		return nil
 	}
@@ -47,14 +47,14 @@ func (t *target) checkAccess(f Facts, op string, fromCiphertext bool) error {
 // included. A nil *authCheck means that the outcome is already known: the request is allowed if the
 // error is nil too.
 func (t *target) authCheck(f Facts, op string) (*authCheck, error) {
-	a := f.Asker
+	a := f.Auth
 	key, err := t.parsed()
 	if err != nil {
 		return nil, err
 	}
 	check := &authCheck{
 		request: policy.Request{
-			Principal: a.Who, Action: action(op), Region: t.view.place.Region, Now: f.Now,
+			Principal: a.Caller, Action: action(op), Region: t.view.place.Region, Now: f.Now,
 			Resource:          policy.Resource{ARN: t.arn, Account: t.ref.Account, Tags: key.tags},
 			EncryptionContext: a.encryptionContext(op),
 		},
@@ -62,7 +62,7 @@ func (t *target) authCheck(f Facts, op string) (*authCheck, error) {
 		context:  conditionContext{f: f, op: op, view: t.view, target: t, account: t.ref.Account},
 	}
 	check.request.Context = &check.context
-	check.policies.Resource = cmp.Or(a.Instead, key.document)
+	check.policies.Resource = cmp.Or(a.PolicyOverride, key.document)
 	_, check.policies.Shared = t.sharedPolicy(a)
 	if check.policies.Resource == nil {
 		denial := policy.Decision{Reason: policy.NoResource}
@@ -87,11 +87,11 @@ func action(op string) string {
 // AuthorizeResource authorizes op on a resource other than a key, so no key policy applies. The
 // resource is an alias ARN, a principal ARN or "*".
 func (v *View) AuthorizeResource(f Facts, op, resource string) error {
-	a := f.Asker
+	a := f.Auth
 	if a == nil {
 		return nil
 	}
-	q := v.resourceRequest(f, op, policy.Resource{ARN: resource, Account: a.Who.Account})
+	q := v.resourceRequest(f, op, policy.Resource{ARN: resource, Account: a.Caller.Account})
 	p := *a.Policies
 	p.IdentityOnly = true
 	return a.enforce(kmsapi.CheckIdentity, &q, a.evaluate(&q, &p), "")
@@ -99,7 +99,7 @@ func (v *View) AuthorizeResource(f Facts, op, resource string) error {
 
 func (v *View) resourceRequest(f Facts, op string, r policy.Resource) policy.Request {
 	return policy.Request{
-		Principal: f.Asker.Who, Action: "kms:" + op, Region: v.place.Region, Now: f.Now,
+		Principal: f.Auth.Caller, Action: "kms:" + op, Region: v.place.Region, Now: f.Now,
 		Resource: r,
 		Context:  &conditionContext{f: f, op: op, view: v, account: r.Account},
 	}
@@ -108,7 +108,7 @@ func (v *View) resourceRequest(f Facts, op string, r policy.Resource) policy.Req
 // deniedMissing returns AccessDeniedException for a key whose nonexistence must stay hidden. The
 // error is identical to the one for an existing key whose policy does not allow the caller.
 func (v *View) deniedMissing(f Facts, op string, r policy.Resource) error {
-	a := f.Asker
+	a := f.Auth
 	if a == nil {
 		caller := &policy.Principal{ARN: f.Caller.ARN, Account: f.Caller.Account}
 		q := policy.Request{Principal: caller, Action: "kms:" + op, Resource: r}
@@ -125,7 +125,7 @@ func (v *View) deniedMissing(f Facts, op string, r policy.Resource) error {
 		d = policy.Decision{Reason: policy.NoResource}
 	}
 	hard := *a
-	hard.Soft = false // even audit-only mode cannot proceed without a key
+	hard.AuditOnly = false // even audit-only mode cannot proceed without a key
 	return hard.enforce(kmsapi.CheckMissingKey, &q, d, "")
 }
 
@@ -142,7 +142,7 @@ func (a *AuthRequest) evaluate(q *policy.Request, p *policy.Policies) policy.Dec
 // enforce reports a policy decision to the OnDecision callback and turns a denial into
 // AccessDeniedException. The note is prepended to the error message.
 func (a *AuthRequest) enforce(check kmsapi.Check, q *policy.Request, d policy.Decision, note string) error {
-	if d.Allowed && a.Decided == nil {
+	if d.Allowed && a.OnDecision == nil {
 		return nil
 	}
 	message := ""
@@ -150,16 +150,16 @@ func (a *AuthRequest) enforce(check kmsapi.Check, q *policy.Request, d policy.De
 		message = note + d.Message(q)
 	}
 	// Audit-only mode still rejects operations that never work across accounts.
-	soft := a.Soft && !d.Allowed && d.Reason != policy.NoCrossAccount
-	if a.Decided != nil {
-		a.Decided(AuthDecision{
+	soft := a.AuditOnly && !d.Allowed && d.Reason != policy.NoCrossAccount
+	if a.OnDecision != nil {
+		a.OnDecision(AuthDecision{
 			Action:    q.Action,
 			Resource:  q.Resource.ARN,
 			Account:   q.Resource.Account,
 			Principal: q.Principal.ARN,
 			Decision:  d,
 			Message:   message,
-			Soft:      soft,
+			AuditOnly: soft,
 		})
 	}
 	if d.Allowed || soft {
@@ -197,7 +197,7 @@ func (v *View) authorizeNewTags(f Facts) error {
 // had one in this Region has the role. Internal requests, which have no f.Auth, are not checked.
 func (v *View) authorizeKeyRole(f Facts) error {
 	account := f.Caller.Account
-	if f.Asker == nil || f.Asker.Accounts == nil || f.Asker.Accounts.HasMultiRegionKeyRole(account) {
+	if f.Auth == nil || f.Auth.Accounts == nil || f.Auth.Accounts.HasMultiRegionKeyRole(account) {
 		return nil
 	}
 	multiRegionPrefix := familyRow(Ref{Account: account, KeyID: "mrk-"})
@@ -214,11 +214,11 @@ func (v *View) authorizeRoleCreation(f Facts) error {
 	const service = "mrk.kms.amazonaws.com"
 	role := "arn:" + v.place.Partition + ":iam::" + account + ":role/aws-service-role/" + service +
 		"/AWSServiceRoleForKeyManagementServiceMultiRegionKeys"
-	auth := *f.Asker
+	auth := *f.Auth
 	auth.Input = &kmsapi.CreateKeyRequest{} // the key's tags are not part of the request to IAM
-	auth.Given = policy.Values{"iam:awsservicename": {service}}
+	auth.Overrides = policy.Values{"iam:awsservicename": {service}}
 	auth.ViaService = viaKMS
-	f.Asker = &auth
+	f.Auth = &auth
 	request := v.resourceRequest(f, "CreateServiceLinkedRole", policy.Resource{ARN: role, Account: account})
 	request.Action = "iam:CreateServiceLinkedRole"
 	if v.place.Partition == "aws" {

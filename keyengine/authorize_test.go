@@ -26,7 +26,7 @@ func (w *fixture) caller(t *testing.T, kind policy.Kind, name, acct string, in k
 		}
 		own.Identity = append(own.Identity, policy.Attached{Name: "mine", Document: doc})
 	}
-	f.Asker = &keyengine.AuthRequest{Who: who, Policies: own, Input: in}
+	f.Auth = &keyengine.AuthRequest{Caller: who, Policies: own, Input: in}
 	return f
 }
 
@@ -47,8 +47,8 @@ func (w *fixture) attempt(t *testing.T, s *testRegion, f keyengine.Facts, op, bo
 	if err := in.UnmarshalJSON([]byte(w.expand(body))); err != nil {
 		t.Fatal(err)
 	}
-	a := *f.Asker
-	a.Input, f.Asker, f.Now = in, &a, w.time(s)
+	a := *f.Auth
+	a.Input, f.Auth, f.Now = in, &a, w.time(s)
 	if re, ok := in.(*kmsapi.ReEncryptRequest); ok {
 		if _, err := s.view().Use(f, "ReEncryptFrom", *re.SourceKeyId); err != nil {
 			return nil, err
@@ -238,14 +238,14 @@ func TestGrantLifecycle(t *testing.T) {
 	step("another user", w.caller(t, policy.User, "user/h", account, nil), "Encrypt", encrypt, kmsapi.AccessDeniedException)
 
 	slow := grantee
-	late := *grantee.Asker
-	late.Unseen = func(_ keyengine.GrantRef, age int64) bool { return age < 300_000 }
-	slow.Asker = &late
+	late := *grantee.Auth
+	late.HideGrant = func(_ keyengine.GrantRef, age int64) bool { return age < 300_000 }
+	slow.Auth = &late
 	step("too new", slow, "Encrypt", encrypt, kmsapi.AccessDeniedException)
 	token := late
 	token.Tokens = []keyengine.GrantRef{{Key: keyengine.Ref{Account: account, KeyID: w.names["$k1"]}, ID: w.names["$g1"]}}
 	withToken := slow
-	withToken.Asker = &token
+	withToken.Auth = &token
 	step("with its token", withToken, "Encrypt", encrypt, "")
 	w.now += 300_000
 	step("old enough", slow, "Encrypt", encrypt, "")
@@ -367,14 +367,14 @@ func TestAuditOnlyMode(t *testing.T) {
 	w.must(t, "us-east-1", "CreateKey", `{}`)
 	var decisions []keyengine.AuthDecision
 	f := w.caller(t, policy.User, "user/u", account, nil)
-	f.Asker.Soft, f.Asker.Decided = true, func(j keyengine.AuthDecision) { decisions = append(decisions, j) }
+	f.Auth.AuditOnly, f.Auth.OnDecision = true, func(j keyengine.AuthDecision) { decisions = append(decisions, j) }
 	if err := w.try(t, s, f, "DisableKey", `{"KeyId":"$k1"}`); err != nil {
 		t.Fatal(err)
 	}
 	if len(decisions) != 1 {
 		t.Fatalf("decisions = %+v, want exactly 1", decisions)
 	}
-	if !decisions[0].Soft {
+	if !decisions[0].AuditOnly {
 		t.Error("the decision was enforced, want a soft one")
 	}
 	if decisions[0].Action != "kms:DisableKey" {
@@ -384,7 +384,7 @@ func TestAuditOnlyMode(t *testing.T) {
 		t.Errorf("message %q lacks %q", decisions[0].Message, want)
 	}
 	crossAccount := w.caller(t, policy.User, "user/u", other, nil, allow("kms:*", "*"))
-	crossAccount.Asker.Soft = true
+	crossAccount.Auth.AuditOnly = true
 	for _, op := range []string{"DescribeKey", "EnableKey"} {
 		id := "arn:aws:kms:us-east-1:111122223333:key/00000000-0000-0000-0000-00000000dead"
 		if op == "EnableKey" {
@@ -405,13 +405,13 @@ func TestExplainReportsNearMisses(t *testing.T) {
 	w.must(t, "us-east-1", "CreateGrant", `{"KeyId":"$k1","GranteePrincipal":"arn:aws:iam::111122223333:user/u","Operations":["Encrypt"]}`)
 	f := w.caller(t, policy.User, "user/u", account, nil, `{"Sid":"Office","Effect":"Allow","Action":"kms:Encrypt","Resource":"*","Condition":{"StringEquals":{"kms:RequestAlias":"alias/x"}}}`)
 	var decisions keyengine.AuthDecision
-	f.Asker.Explain, f.Asker.Decided = true, func(j keyengine.AuthDecision) { decisions = j }
-	f.Asker.Unseen = func(_ keyengine.GrantRef, age int64) bool { return age < 1000 }
+	f.Auth.Explain, f.Auth.OnDecision = true, func(j keyengine.AuthDecision) { decisions = j }
+	f.Auth.HideGrant = func(_ keyengine.GrantRef, age int64) bool { return age < 1000 }
 	if err := w.try(t, s, f, "Encrypt", `{"KeyId":"$k1","Plaintext":"eA=="}`); codeOf(err) != kmsapi.AccessDeniedException {
 		t.Fatal(err)
 	}
 	var all []string
-	for _, n := range decisions.Near {
+	for _, n := range decisions.NearMisses {
 		all = append(all, n.String()+": "+strings.Join(n.Failed, ", "))
 	}
 	text := strings.Join(all, "\n")
@@ -433,18 +433,18 @@ func TestManagedKeyAccess(t *testing.T) {
 	}
 	user := w.caller(t, policy.User, "user/u", account, nil)
 	for _, via := range []string{"", "ssm"} {
-		user.Asker.ViaService = via
+		user.Auth.ViaService = via
 		err := w.try(t, s, user, "Encrypt", `{"KeyId":"alias/aws/s3","Plaintext":"eA=="}`)
 		if codeOf(err) != kmsapi.AccessDeniedException {
 			t.Errorf("through the service %q: %v, want a denial", via, err)
 		}
 	}
-	user.Asker.ViaService = "s3"
+	user.Auth.ViaService = "s3"
 	if err := w.try(t, s, user, "Encrypt", `{"KeyId":"alias/aws/s3","Plaintext":"eA=="}`); err != nil {
 		t.Errorf("of its account: %v", err)
 	}
 	outsider := w.caller(t, policy.User, "user/u", other, nil, allow("kms:*", "*"))
-	outsider.Asker.ViaService = "s3"
+	outsider.Auth.ViaService = "s3"
 	if err := w.try(t, s, outsider, "Encrypt", `{"KeyId":"arn:aws:kms:us-east-1:111122223333:key/$k1","Plaintext":"eA=="}`); codeOf(err) != kmsapi.AccessDeniedException {
 		t.Errorf("of another account: %v", err)
 	}

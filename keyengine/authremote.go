@@ -7,14 +7,14 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/policy"
 )
 
-// Kind holds the key spec, usage and origin of a key that another Region asks to replicate here.
+// KeyKind holds the key spec, usage and origin of a key that another Region asks to replicate here.
 // The fields are empty when a denial is explained whose audit record lacks them.
-type Kind struct{ Spec, Usage, Origin string }
+type KeyKind struct{ Spec, Usage, Origin string }
 
 // AuthorizeReplica authorizes ReplicateKey in the destination Region. The caller must be allowed to
 // create and tag a key of this kind, and the replica's policy must pass the lockout safety check.
-func (v *View) AuthorizeReplica(f Facts, ref Ref, kind Kind, init family.Init) error {
-	if f.Asker == nil { // an internal request needs no authorization
+func (v *View) AuthorizeReplica(f Facts, ref Ref, kind KeyKind, init family.Init) error {
+	if f.Auth == nil { // an internal request needs no authorization
 		return nil
 	}
 	// Authorize the CreateKey request that KMS makes here on the caller's behalf.
@@ -28,11 +28,11 @@ func (v *View) AuthorizeReplica(f Facts, ref Ref, kind Kind, init family.Init) e
 		in.KeyUsage = new(kmsapi.KeyUsageType(kind.Usage))
 		in.Origin = new(kmsapi.OriginType(kind.Origin))
 	}
-	auth := *f.Asker
-	auth.Given = policy.Values{"kms:multiregionkeytype": {"REPLICA"}}
+	auth := *f.Auth
+	auth.Overrides = policy.Values{"kms:multiregionkeytype": {"REPLICA"}}
 	auth.ViaService = viaKMS
 	auth.Input = in
-	f.Asker = &auth
+	f.Auth = &auth
 	if err := v.authorizeCreate(f, "CreateKey", in.Tags); err != nil {
 		return err
 	}
@@ -73,13 +73,13 @@ func ReplicaAuditEntry(
 
 // AuthorizePrimary authorizes UpdatePrimaryRegion in the Region that is to become primary.
 func (v *View) AuthorizePrimary(f Facts, ref Ref) error {
-	if f.Asker == nil {
+	if f.Auth == nil {
 		return nil
 	}
-	a := *f.Asker
+	a := *f.Auth
 	a.ViaService = viaKMS
 	a.Input = &kmsapi.UpdatePrimaryRegionRequest{PrimaryRegion: new(v.place.Region)}
-	f.Asker = &a
+	f.Auth = &a
 	t, err := v.find(ref)
 	if err != nil {
 		return nil // PrecheckPrimary reports the missing key
@@ -101,7 +101,7 @@ func (v *View) CheckPermission(f Facts, permission, keyID string) error {
 	if err != nil {
 		return err
 	}
-	if permission == "RetireGrant" && f.Asker != nil {
+	if permission == "RetireGrant" && f.Auth != nil {
 		return t.authorizeAnyRetire(f)
 	}
 	return t.authorize(f, permission)
@@ -115,7 +115,7 @@ func IsPermission(permission string) bool {
 
 // override returns the values of a condition key that is set explicitly in a.Overrides.
 func (a *AuthRequest) override(key string) ([]string, bool) {
-	values, ok := a.Given[key]
+	values, ok := a.Overrides[key]
 	return values, ok
 }
 

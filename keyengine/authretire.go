@@ -10,7 +10,7 @@ import (
 // authorizeRetire checks that the caller may retire the grant g, which depends on the grant's
 // retiring principal, grantee and issuer.
 func (t *target) authorizeRetire(f Facts, id string, g *Grant) error {
-	a := f.Asker
+	a := f.Auth
 	if a == nil {
 		return nil
 	}
@@ -32,7 +32,7 @@ func (t *target) retireCheck(f Facts, id string, g *Grant) (*authCheck, error) {
 	if check == nil {
 		return nil, err
 	}
-	who := f.Asker.Who
+	who := f.Auth.Caller
 	r := &policy.Retirement{
 		Grant:     id,
 		Grantee:   g.Grantee,
@@ -52,7 +52,7 @@ func (t *target) retireCheck(f Facts, id string, g *Grant) (*authCheck, error) {
 // authorizeAnyRetire authorizes a simulated RetireGrant. It is allowed if the caller may retire one of the key's
 // grants or, if the request has grant tokens, one of those.
 func (t *target) authorizeAnyRetire(f Facts) error {
-	a := f.Asker
+	a := f.Auth
 	closestID, closest := "", new(Grant) // which nobody may retire
 	reason := policy.NoResource
 	prefix := grantRow(t.ref, "")

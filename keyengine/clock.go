@@ -47,9 +47,9 @@ func (v *View) ClockOffset() int64 { return int64(v.counter(rowClock)) }
 
 // Work is a scheduled action on a key, such as deletion or automatic rotation.
 type Work struct {
-	Ref  Ref
-	At   int64 // Region time, in Unix milliseconds
-	What string
+	Ref         Ref
+	At          int64 // Region time, in Unix milliseconds
+	Description string
 }
 
 // ScheduledWork yields the actions due at or after from, earliest first. Unlike [View.Due], it includes those of
@@ -59,7 +59,7 @@ func (v *View) ScheduledWork(from int64) iter.Seq[Work] {
 	return func(yield func(Work) bool) {
 		for k := range v.rows.Scan([]byte(prefixDue), after) {
 			w := Work{Ref: dueRef(k), At: dueTime(k)}
-			w.What = v.describeWork(w)
+			w.Description = v.describeWork(w)
 			if !yield(w) {
 				return
 			}

@@ -29,14 +29,14 @@ var _ policy.Context = (*conditionContext)(nil)
 
 // Lookup returns the values of a policy condition key. It implements policy.Context.
 func (c *conditionContext) Lookup(key string) []string {
-	if values, ok := c.f.Asker.override(key); ok {
+	if values, ok := c.f.Auth.override(key); ok {
 		return values
 	}
 	if policy.ActionLacksKey(c.op, key) {
 		return nil
 	}
 	if tag, ok := strings.CutPrefix(key, "aws:requesttag/"); ok {
-		return requestTag(c.f.Asker.Input, tag)
+		return requestTag(c.f.Auth.Input, tag)
 	}
 	if values, ok := c.keyValues(key); ok {
 		return values
@@ -53,8 +53,8 @@ func (c *conditionContext) Lookup(key string) []string {
 	if key == "kms:resourcealiases" {
 		return c.aliases()
 	}
-	if c.f.Asker.Context != nil {
-		return c.f.Asker.Context.Lookup(key)
+	if c.f.Auth.Context != nil {
+		return c.f.Auth.Context.Lookup(key)
 	}
 	return nil
 }
@@ -83,7 +83,7 @@ func (c *conditionContext) keyValues(key string) (values []string, ok bool) {
 	case c.target != nil:
 		kind = c.target.local.Shared
 	case c.op == "CreateKey" || c.op == "TagResource" || c.op == "PutKeyPolicy": // permissions checked for a new key
-		kind, ok = requestedKind(c.view.place, c.f.Asker.Input)
+		kind, ok = requestedKind(c.view.place, c.f.Auth.Input)
 		if !ok {
 			return nil, false
 		}
@@ -141,10 +141,10 @@ func (c *conditionContext) organizationValues(key string) (values []string, ok b
 	default:
 		return nil, false
 	}
-	if c.f.Asker.Accounts == nil {
+	if c.f.Auth.Accounts == nil {
 		return nil, true
 	}
-	id, path := c.f.Asker.Accounts.Organization(account)
+	id, path := c.f.Auth.Accounts.Organization(account)
 	if strings.HasSuffix(key, "paths") {
 		return one(path), true
 	}
@@ -173,7 +173,7 @@ var parameterConditions = map[string]struct{ field, defaultValue string }{
 // requestValues looks up the condition keys that derive from the request's parameters. ok reports
 // whether key is one of them; values is nil if it does not apply to this request.
 func (c *conditionContext) requestValues(key string) (values []string, ok bool) {
-	in := c.f.Asker.Input
+	in := c.f.Auth.Input
 	switch key {
 	case "aws:tagkeys":
 		return tagKeys(in), true
@@ -240,7 +240,7 @@ func (c *conditionContext) grantValues(in *kmsapi.CreateGrantRequest, key string
 
 // constraintTypes returns the values of kms:GrantConstraintType for the grant that is created or retired.
 func (c *conditionContext) constraintTypes() (values []string) {
-	g := cmp.Or(c.retired, childOf(c.op, c.f.Asker.Input))
+	g := cmp.Or(c.retired, childOf(c.op, c.f.Auth.Input))
 	if g != nil && len(g.Equals) > 0 {
 		values = append(values, "EncryptionContextEquals")
 	}
@@ -284,14 +284,14 @@ func requestAlias(id *string) []string {
 
 // sameKey returns the value of kms:ReEncryptOnSameKey, or nil if it cannot be determined.
 func (c *conditionContext) sameKey() []string {
-	in, ok := c.f.Asker.Input.(*kmsapi.ReEncryptRequest)
+	in, ok := c.f.Auth.Input.(*kmsapi.ReEncryptRequest)
 	if !ok {
 		return nil
 	}
 	// locate evaluates the caller's policies to word the error for a missing key of another account, and they may
 	// use this condition key. Leave them out, or the lookup would recurse without end.
-	f, auth := c.f, c.f.Asker
-	f.Asker = &AuthRequest{Who: auth.Who, Policies: new(policy.Policies), Input: in, UnseenAlias: auth.UnseenAlias}
+	f, auth := c.f, c.f.Auth
+	f.Auth = &AuthRequest{Caller: auth.Caller, Policies: new(policy.Policies), Input: in, HideAlias: auth.HideAlias}
 
 	to, err := c.view.locate(f, reEncryptTo, val(in.DestinationKeyId), byKeyOrAlias)
 	if err != nil {

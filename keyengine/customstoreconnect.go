@@ -9,8 +9,8 @@ import (
 // ConnectCustomKeyStore is the command that starts connecting a custom key store. The leader
 // connects asynchronously and reports the result with [SettleCustomStore].
 type ConnectCustomKeyStore struct {
-	Request *kmsapi.ConnectCustomKeyStoreRequest
-	Unfit   *kmsapi.Error // error from the preliminary CloudHSM cluster check
+	Request    *kmsapi.ConnectCustomKeyStoreRequest
+	ManagerErr *kmsapi.Error // error from the preliminary CloudHSM cluster check
 }
 
 func (c ConnectCustomKeyStore) decide(d *draft) (any, error) {
@@ -21,8 +21,8 @@ func (c ConnectCustomKeyStore) decide(d *draft) (any, error) {
 	switch {
 	case store.Connection.State != Disconnected:
 		return new(kmsapi.ConnectCustomKeyStoreResponse), nil
-	case c.Unfit != nil:
-		return nil, c.Unfit
+	case c.ManagerErr != nil:
+		return nil, c.ManagerErr
 	}
 	d.startTransition(ref, store, Connecting)
 	return new(kmsapi.ConnectCustomKeyStoreResponse), nil

@@ -13,7 +13,7 @@ import (
 // RemoteDenial returns the Denial for the error with which the Region of key rejected a ReplicateKey or
 // UpdatePrimaryRegion, or nil if policies did not cause it. Regions exchange only an error's code and message, so the
 // Denial holds the inputs of all of that Region's checks.
-func RemoteDenial(err *kmsapi.Error, check kmsapi.Check, key arn.Key, kind Kind, now int64) *kmsapi.Denial {
+func RemoteDenial(err *kmsapi.Error, check kmsapi.Check, key arn.Key, kind KeyKind, now int64) *kmsapi.Denial {
 	if err.Code != kmsapi.AccessDeniedException && err.Message != lockoutMessage {
 		return nil
 	}
@@ -39,9 +39,9 @@ func (v *View) RepeatCheck(f Facts, d *kmsapi.Denial) error {
 	switch d.Check {
 	case kmsapi.CheckKey:
 		if d.Grant != "" {
-			auth := *f.Asker
+			auth := *f.Auth
 			auth.Tokens = []GrantRef{{Key: ref, ID: d.Grant}}
-			f.Asker = &auth
+			f.Auth = &auth
 		}
 		return v.CheckPermission(f, permission, d.Resource)
 	case kmsapi.CheckIdentity:
@@ -49,12 +49,12 @@ func (v *View) RepeatCheck(f Facts, d *kmsapi.Denial) error {
 	case kmsapi.CheckKeyRole:
 		return v.authorizeRoleCreation(f)
 	case kmsapi.CheckLockout:
-		doc, err := policy.Parse(val(kmsapi.Member[*string](f.Asker.Input, "Policy")))
+		doc, err := policy.Parse(val(kmsapi.Member[*string](f.Auth.Input, "Policy")))
 		if err != nil {
 			return err
 		}
 		var t *target // nil for CreateKey
-		if _, replaces := f.Asker.Input.(*kmsapi.PutKeyPolicyRequest); replaces {
+		if _, replaces := f.Auth.Input.(*kmsapi.PutKeyPolicyRequest); replaces {
 			t, err = v.find(ref)
 			if err != nil {
 				return err
@@ -70,12 +70,12 @@ func (v *View) RepeatCheck(f Facts, d *kmsapi.Denial) error {
 }
 
 func (v *View) repeatReplicaChecks(f Facts, ref Ref, d *kmsapi.Denial) error {
-	kind := Kind{
+	kind := KeyKind{
 		Spec:   cmp.Or(d.Context["kms:keyspec"]...),
 		Usage:  cmp.Or(d.Context["kms:keyusage"]...),
 		Origin: cmp.Or(d.Context["kms:keyorigin"]...),
 	}
-	in := f.Asker.Input // ReplicateKey, or the CreateKey that the replica's Region logs for it
+	in := f.Auth.Input // ReplicateKey, or the CreateKey that the replica's Region logs for it
 	init := family.Init{
 		Policy:       val(kmsapi.Member[*string](in, "Policy")),
 		BypassSafety: val(kmsapi.Member[*bool](in, "BypassPolicyLockoutSafetyCheck")),

@@ -18,7 +18,7 @@
 //
 // Errors returned to clients are KMS API errors from package kmsapi. Every operation authorizes its
 // caller against IAM policies, the key policy and grants (see [AuthRequest] and package policy). A
-// nil Facts.Asker marks an internal request, which skips authorization but can reach only the keys
+// nil Facts.Auth marks an internal request, which skips authorization but can reach only the keys
 // of Facts.Caller's account.
 //
 // The package starts no goroutines. A View is safe for concurrent use if its rows are.

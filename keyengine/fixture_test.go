@@ -150,7 +150,7 @@ func (w *fixture) newMaterial(s *testRegion) keyengine.NewMaterial {
 func (w *fixture) importing(s *testRegion, in *kmsapi.ImportKeyMaterialRequest) keyengine.ImportKeyMaterial {
 	c := keyengine.ImportKeyMaterial{Request: in}
 	if in.ImportToken[0] == 0xff {
-		c.Unusable = kmsapi.Errorf(kmsapi.InvalidImportTokenException, "not a token")
+		c.UnwrapErr = kmsapi.Errorf(kmsapi.InvalidImportTokenException, "not a token")
 		return c
 	}
 	c.TokenExpires = w.time(s) + int64(in.ImportToken[0])*60*60*1000
@@ -373,10 +373,10 @@ func (w *fixture) sendRecord(from, to *testRegion, ref keyengine.Ref, secrets bo
 	}
 	var carried []keyengine.NewMaterial
 	if secrets {
-		o := family.Obligation{To: to.place.Region, What: family.SendRecord}
+		o := family.Obligation{To: to.place.Region, Kind: family.SendRecord}
 		carried = to.rewrap(family.MaterialsToSend(from.place.Region, l, o))
 	}
-	d, err := w.decide(to, "", keyengine.ReceiveRecord{Record: l.Shared, Certificates: l.Certificates, Carried: carried})
+	d, err := w.decide(to, "", keyengine.ReceiveRecord{Record: l.Shared, Certificates: l.Certificates, Materials: carried})
 	if err != nil {
 		return nil, err
 	}
@@ -390,10 +390,10 @@ func (w *fixture) sendStatus(from, to *testRegion, ref keyengine.Ref) ([]keyengi
 	if !ok {
 		return nil, fmt.Errorf("%s knows no %s", from.place.Region, ref)
 	}
-	o := family.Obligation{To: to.place.Region, What: family.SendStatus}
+	o := family.Obligation{To: to.place.Region, Kind: family.SendStatus}
 	d, err := w.decide(to, "", keyengine.ReceiveStatus{
 		Ref: ref, Status: family.StatusOf(from.place.Region, l),
-		Carried: to.rewrap(family.MaterialsToSend(from.place.Region, l, o)),
+		Materials: to.rewrap(family.MaterialsToSend(from.place.Region, l, o)),
 	})
 	return d.Events, err
 }

@@ -225,8 +225,8 @@ func (x *GrantIndex) inserted(list []uint32, slot uint32) []uint32 {
 	return slices.Insert(list, i, slot)
 }
 
-// Fitting yields the IDs of the grants that may match the query, in ascending order.
-func (x *GrantIndex) Fitting(query GrantQuery) iter.Seq[string] {
+// Candidates yields the IDs of the grants that may match the query, in ascending order.
+func (x *GrantIndex) Candidates(query GrantQuery) iter.Seq[string] {
 	var with uint32 // operations that a parent grant must include
 	if query.Child != nil {
 		with = operationBits(query.Child.Operations)

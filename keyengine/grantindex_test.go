@@ -65,7 +65,7 @@ func TestGrantIndex(t *testing.T) {
 				want = append(want, id)
 			}
 		}
-		got := slices.Collect(x.Fitting(query))
+		got := slices.Collect(x.Candidates(query))
 		if !slices.IsSorted(got) || len(slices.Compact(slices.Clone(got))) != len(got) {
 			t.Fatalf("IDs are not sorted and unique: %v", got)
 		}
@@ -85,7 +85,7 @@ func TestGrantIndex(t *testing.T) {
 		for id := range there {
 			x.Remove(id)
 		}
-		if x.Len() != 0 || x.Size() != 0 || len(slices.Collect(x.Fitting(query))) != 0 {
+		if x.Len() != 0 || x.Size() != 0 || len(slices.Collect(x.Candidates(query))) != 0 {
 			t.Fatalf("emptied index still has %d grants and %d bytes", x.Len(), x.Size())
 		}
 	})
@@ -120,7 +120,7 @@ func TestGrantIndexIsSelective(t *testing.T) {
 			x.Put(fmt.Sprintf("%03d", n), &g)
 		}
 		query := keyengine.GrantQuery{Operation: "Encrypt", Context: map[string]string{"ID": "77", "tenant": "t"}, Source: orders + "77"}
-		if got := slices.Collect(x.Fitting(query)); len(got) > 2 || !slices.Contains(got, "077") {
+		if got := slices.Collect(x.Candidates(query)); len(got) > 2 || !slices.Contains(got, "077") {
 			t.Errorf("%s: the index selected the grants %v, want 077 and at most one more", name, got)
 		}
 	}
@@ -142,7 +142,7 @@ func TestGrantIndexCoversEveryOperation(t *testing.T) {
 		}
 		var x keyengine.GrantIndex
 		x.Put("1", &keyengine.Grant{Operations: []string{op}})
-		if found := len(slices.Collect(x.Fitting(keyengine.GrantQuery{Operation: op}))) == 1; found != held {
+		if found := len(slices.Collect(x.Candidates(keyengine.GrantQuery{Operation: op}))) == 1; found != held {
 			t.Errorf("%s: found %t, can be held %t", op, found, held)
 		}
 	}

@@ -20,8 +20,8 @@ func (g *keyGrants) To(grantee string) iter.Seq2[string, policy.Grant] {
 	return g.visible(g.t.view.GrantsTo(g.t.ref, grantee))
 }
 
-// Fitting yields the grants that may match a request. It implements policy.Grants.
-func (g *keyGrants) Fitting(grantee, op string, context map[string]string) iter.Seq2[string, policy.Grant] {
+// Candidates yields the grants that may match a request. It implements policy.Grants.
+func (g *keyGrants) Candidates(grantee, op string, context map[string]string) iter.Seq2[string, policy.Grant] {
 	query := GrantQuery{Operation: op, Context: context, Source: g.source(), Child: g.child}
 	return g.visible(g.t.view.candidateGrants(g.t.ref, grantee, query))
 }
@@ -60,7 +60,7 @@ type boundGrant struct {
 
 // Allows reports whether the grant permits a request. It implements policy.Grant.
 func (g boundGrant) Allows(op string, context map[string]string) bool {
-	if !g.Grant.Allows(op, context) || !g.request.a.Who.MatchesID(g.GranteeID) || !g.sourceMatches() {
+	if !g.Grant.Allows(op, context) || !g.request.a.Caller.MatchesID(g.GranteeID) || !g.sourceMatches() {
 		return false
 	}
 	return g.request.child == nil || g.CanDelegate(g.request.child)
@@ -81,7 +81,7 @@ func (g boundGrant) WhyNot(op string, context map[string]string) string {
 	switch why := g.Grant.WhyNot(op, context); {
 	case why != "":
 		return why
-	case !g.request.a.Who.MatchesID(g.GranteeID):
+	case !g.request.a.Caller.MatchesID(g.GranteeID):
 		return g.Grantee + " was " + g.GranteeID + " when the grant was created, but has since been re-created"
 	case !g.sourceMatches():
 		return "the service's aws:SourceArn is not " + g.SourceARN
@@ -145,7 +145,7 @@ func (v *View) candidates(key Ref, grantee string, query GrantQuery) iter.Seq[st
 	for row := range v.overlayKeys(prefix) {
 		drafted = append(drafted, string(row[len(prefix):]))
 	}
-	cached := v.cache.Fitting(key, grantee, query)
+	cached := v.cache.Candidates(key, grantee, query)
 	if len(drafted) == 0 {
 		return cached
 	}

@@ -109,10 +109,10 @@ func (v *View) onePrincipal(f Facts, role string, principal, service *string) (s
 // requireService returns an error that names the request parameter field unless the caller is an
 // AWS service. If own is true, the caller must be the given service itself.
 func (f Facts) requireService(field, service string, own bool) error {
-	if f.Asker == nil {
+	if f.Auth == nil {
 		return nil
 	}
-	if who := f.Asker.Who; who.Kind == policy.Service && (!own || who.Service == service) {
+	if who := f.Auth.Caller; who.Kind == policy.Service && (!own || who.Service == service) {
 		return nil
 	}
 	return apiError(kmsapi.AccessDeniedException,
@@ -121,7 +121,7 @@ func (f Facts) requireService(field, service string, own bool) error {
 
 // source returns the request's aws:SourceArn and whether the caller is an AWS service.
 func (a *AuthRequest) source() (arn string, service bool) {
-	if a.Who.Kind != policy.Service {
+	if a.Caller.Kind != policy.Service {
 		return "", false
 	}
 	values, ok := a.override("aws:sourcearn")

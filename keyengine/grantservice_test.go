@@ -19,9 +19,9 @@ const (
 // service returns Facts for an AWS service principal that acts on behalf of the resource source.
 func (w *fixture) service(t *testing.T, name, source string) keyengine.Facts {
 	f := w.caller(t, policy.Service, "", "", nil)
-	f.Asker.Who = &policy.Principal{Kind: policy.Service, ARN: name, Service: name}
+	f.Auth.Caller = &policy.Principal{Kind: policy.Service, ARN: name, Service: name}
 	f.Caller.ARN = name
-	f.Asker.Given = policy.Values{"aws:sourcearn": {source}}
+	f.Auth.Overrides = policy.Values{"aws:sourcearn": {source}}
 	return f
 }
 

@@ -12,7 +12,7 @@ const lockoutMessage = "The new key policy will not allow you to update the key 
 // principals. Unless bypass is set, it also runs the lockout safety check: the policy must let the
 // caller call PutKeyPolicy. The target t is nil for a key that is being created.
 func (v *View) checkNewPolicy(f Facts, ref Ref, t *target, doc *policy.Document, bypass *bool) error {
-	if f.Asker == nil { // internal requests are not checked
+	if f.Auth == nil { // internal requests are not checked
 		return nil
 	}
 	if err := doc.CheckConditions(); err != nil && !f.Seeding { // seed files may use any condition key
@@ -33,9 +33,9 @@ func (v *View) checkNewPolicy(f Facts, ref Ref, t *target, doc *policy.Document,
 
 // checkLockout rejects the key policy doc unless it would let the caller call PutKeyPolicy.
 func (v *View) checkLockout(f Facts, ref Ref, t *target, doc *policy.Document) error {
-	a := f.Asker
+	a := f.Auth
 	q := policy.Request{
-		Principal: a.Who, Action: "kms:PutKeyPolicy", Region: v.place.Region, Now: f.Now,
+		Principal: a.Caller, Action: "kms:PutKeyPolicy", Region: v.place.Region, Now: f.Now,
 		Resource: policy.Resource{ARN: v.place.keyARN(v.place.Region, ref), Account: ref.Account},
 		Context:  &conditionContext{f: f, op: "PutKeyPolicy", view: v, target: t, account: ref.Account},
 	}

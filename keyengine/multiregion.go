@@ -157,10 +157,10 @@ func (d *draft) multiRegionKey(op string, id *string, other string) (*target, er
 type UpdatePrimaryRegion struct {
 	Request *kmsapi.UpdatePrimaryRegionRequest
 	Caller  []byte
-	// Agreed means that the target Region has just responded that it would accept the role, which
+	// Prechecked means that the target Region has just responded that it would accept the role, which
 	// overrides its last status report. DescribeKey then reports the new roles at once, as AWS does.
 	// Otherwise the move may well time out, so it reports them only when they take effect.
-	Agreed bool
+	Prechecked bool
 }
 
 func (c UpdatePrimaryRegion) decide(d *draft) (any, error) {
@@ -172,7 +172,7 @@ func (c UpdatePrimaryRegion) decide(d *draft) (any, error) {
 	if !arn.ValidRegion(region) {
 		return nil, validationError("PrimaryRegion %s is not a valid Region name.", region)
 	}
-	move := family.UpdatePrimary{To: region, Agreed: c.Agreed}
+	move := family.UpdatePrimary{To: region, Agreed: c.Prechecked}
 	if len(c.Caller) > 0 {
 		move.By, move.Caller = d.facts.Caller.ARN, c.Caller
 	}

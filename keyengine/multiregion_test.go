@@ -56,7 +56,7 @@ func TestReportedRolesDuringMove(t *testing.T) {
 				}
 			}
 			request := &kmsapi.UpdatePrimaryRegionRequest{KeyId: &ref.KeyID, PrimaryRegion: new("eu-west-1")}
-			mustDecide(t, w, us, keyengine.UpdatePrimaryRegion{Request: request, Agreed: c.agreed})
+			mustDecide(t, w, us, keyengine.UpdatePrimaryRegion{Request: request, Prechecked: c.agreed})
 			want(us, "Updating", c.source, true)
 			want(eu, "Enabled", replica, false)
 			if _, err := w.sendRecord(us, eu, ref, true); err != nil {

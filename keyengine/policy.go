@@ -62,7 +62,7 @@ func (v *View) GetKeyPolicy(f Facts, in *kmsapi.GetKeyPolicyRequest) (*kmsapi.Ge
 		text := policy.Layout(key.Policy, f.deletedPrincipals(key.PolicyIDs))
 		return &kmsapi.GetKeyPolicyResponse{Policy: new(text), PolicyName: new(policyName)}, nil
 	}
-	if text, shared := t.sharedPolicy(f.Asker); shared != nil && *in.PolicyName == policy.SharedName {
+	if text, shared := t.sharedPolicy(f.Auth); shared != nil && *in.PolicyName == policy.SharedName {
 		return &kmsapi.GetKeyPolicyResponse{Policy: new(text), PolicyName: new(policy.SharedName)}, nil
 	}
 	return nil, apiError(kmsapi.NotFoundException, "No such policy exists")
@@ -75,7 +75,7 @@ func (v *View) ListKeyPolicies(f Facts, in *kmsapi.ListKeyPoliciesRequest) (*kms
 		return nil, err
 	}
 	names := []string{policyName}
-	if _, shared := t.sharedPolicy(f.Asker); shared != nil {
+	if _, shared := t.sharedPolicy(f.Auth); shared != nil {
 		names = []string{policy.SharedName, policyName}
 	}
 	names, truncated, next, err := pageOf(names, func(s string) string { return s },

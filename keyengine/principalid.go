@@ -46,10 +46,10 @@ func exceptSession(id string) string {
 // principalARN returns the ARN of the existing principal whose unique ID is name. It returns any
 // other name unchanged.
 func (v *View) principalARN(f Facts, name string) string {
-	if f.Asker == nil || f.Asker.Accounts == nil || !arn.IsUniqueID(name) {
+	if f.Auth == nil || f.Auth.Accounts == nil || !arn.IsUniqueID(name) {
 		return name
 	}
-	return cmp.Or(f.Asker.Accounts.ARNOf(v.place.Partition, name), name)
+	return cmp.Or(f.Auth.Accounts.ARNOf(v.place.Partition, name), name)
 }
 
 // checkPrincipalExists rejects the ARN of a principal that does not exist. It accepts service names.

@@ -59,7 +59,7 @@ func (w *roleFixture) as(f keyengine.Facts, op, body string) any {
 // role returns Facts for a session of the role "app" with its current unique ID.
 func (w *roleFixture) role() keyengine.Facts {
 	f := w.caller(w.t, policy.RoleSession, "role/app", account, nil)
-	f.Asker.Who.Role, f.Asker.Who.ARN, f.Asker.Who.UserID = app, "arn:aws:sts::111122223333:assumed-role/app/s", w.iam[app]+":s"
+	f.Auth.Caller.Role, f.Auth.Caller.ARN, f.Auth.Caller.UserID = app, "arn:aws:sts::111122223333:assumed-role/app/s", w.iam[app]+":s"
 	f.Identify = w.iam.identify
 	return f
 }
@@ -100,10 +100,10 @@ func TestRecreatedRoleLosesPolicyAccess(t *testing.T) {
 	}
 	why := w.role()
 	var decisions keyengine.AuthDecision
-	why.Asker.Explain, why.Asker.Decided = true, func(d keyengine.AuthDecision) { decisions = d }
+	why.Auth.Explain, why.Auth.OnDecision = true, func(d keyengine.AuthDecision) { decisions = d }
 	_ = w.try(t, w.s, why, "DisableKey", `{"KeyId":"$k1"}`)
-	if len(decisions.Near) != 1 || !strings.Contains(decisions.Near[0].Failed[0], app+" had unique ID "+first+" when the policy was set, and has since been re-created") {
-		t.Errorf("explained as %+v", decisions.Near)
+	if len(decisions.NearMisses) != 1 || !strings.Contains(decisions.NearMisses[0].Failed[0], app+" had unique ID "+first+" when the policy was set, and has since been re-created") {
+		t.Errorf("explained as %+v", decisions.NearMisses)
 	}
 
 	w.as(w.admin, "PutKeyPolicy", `{"KeyId":"$k1","Policy":"`+quote(appPolicy)+`"}`)

@@ -69,7 +69,7 @@ func TestDecisionListsOnlyAcceptedMaterials(t *testing.T) {
 	l, _ := us.view().Family(ref)
 	other := family.MaterialID{1}
 	offered := []keyengine.NewMaterial{{ID: other}, {ID: l.Shared.Pending}, {ID: l.Shared.Current}}
-	c := keyengine.ReceiveRecord{Record: l.Shared, Carried: offered}
+	c := keyengine.ReceiveRecord{Record: l.Shared, Materials: offered}
 	next := eu.view().NextLeaf()
 	d, err := w.decide(eu, "", c)
 	if err != nil {
@@ -153,7 +153,7 @@ func TestStaleMessagesAreIgnored(t *testing.T) {
 	before := keyengine.Sender{Region: "us-east-1", Life: 1}
 	pending := []keyengine.NewMaterial{{ID: l.Shared.Pending}}
 	commands := []keyengine.Command{
-		keyengine.ReceiveRecord{Record: l.Shared, Carried: pending, Sender: before},
+		keyengine.ReceiveRecord{Record: l.Shared, Materials: pending, Sender: before},
 		keyengine.FinishCreate{Ref: ref, Materials: pending, Sender: before},
 		keyengine.ReceiveStatus{Ref: ref, Status: family.StatusOf("us-east-1", theirs), Sender: before},
 		keyengine.Hear{Ref: ref, Sender: before, Life: 1},
@@ -164,7 +164,7 @@ func TestStaleMessagesAreIgnored(t *testing.T) {
 			t.Errorf("%s of an earlier life: %v, %v", c.Operation(), d.Events, err)
 		}
 	}
-	now := keyengine.ReceiveRecord{Record: l.Shared, Carried: pending, Sender: keyengine.Sender{Region: "us-east-1", Life: 2}}
+	now := keyengine.ReceiveRecord{Record: l.Shared, Materials: pending, Sender: keyengine.Sender{Region: "us-east-1", Life: 2}}
 	if d, err := w.decide(eu, "", now); err != nil || len(d.Materials) != 1 {
 		t.Errorf("the same record in the new life: %v, %v", d.Events, err)
 	}

@@ -13,9 +13,9 @@ type RowCache interface {
 	// Row returns a row of the latest state, calling decode on a cache miss. All callers pass the
 	// same decode function for a given row.
 	Row(key []byte, decode func(key, row []byte) any) Decoded
-	// Fitting yields the IDs of the grants on key to grantee that may match the query. See
+	// Candidates yields the IDs of the grants on key to grantee that may match the query. See
 	// [GrantIndex].
-	Fitting(key Ref, grantee string, query GrantQuery) iter.Seq[string]
+	Candidates(key Ref, grantee string, query GrantQuery) iter.Seq[string]
 }
 
 // Decoded holds a row's raw bytes and decoded value. Both are shared and must not be modified.

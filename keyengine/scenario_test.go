@@ -233,7 +233,7 @@ func (s *scenario) next(at *testRegion) string {
 	var out strings.Builder
 	fmt.Fprintf(&out, "offset %v\n", time.Duration(at.view().ClockOffset())*time.Millisecond)
 	for w := range at.view().ScheduledWork(s.w.time(at)) {
-		fmt.Fprintf(&out, "in %v: %s of %s\n", time.Duration(w.At-s.w.time(at))*time.Millisecond, w.What, w.Ref.KeyID)
+		fmt.Fprintf(&out, "in %v: %s of %s\n", time.Duration(w.At-s.w.time(at))*time.Millisecond, w.Description, w.Ref.KeyID)
 	}
 	return out.String()
 }

@@ -88,8 +88,8 @@ func (v *View) keyEntry(ref Ref) kmsapi.KeyListEntry {
 // account.
 func (v *View) listSharedKeys(f Facts, scope string, in *kmsapi.ListKeysRequest) (*kmsapi.ListKeysResponse, error) {
 	var names []string
-	if f.Asker != nil && f.Asker.Shares != nil {
-		names = f.Asker.Shares.SharedWith(f.Caller.Account)
+	if f.Auth != nil && f.Auth.Shares != nil {
+		names = f.Auth.Shares.SharedWith(f.Caller.Account)
 	}
 	sortKey := func(name string) string { return name }
 	names, truncated, next, err := pageOf(names, sortKey, "ListKeys", scope, in.Limit, in.Marker, 100)

@@ -56,7 +56,7 @@ shares:
 		{"what the permission lacks", "signer", everything, "DescribeKey", `{"KeyId":"` + keyPrefix + `$k2"}`, hiddenWords},
 	} {
 		who := w.caller(t, policy.User, "user/"+c.user, other, nil, c.iam)
-		who.Asker.Shares = d
+		who.Auth.Shares = d
 		err := w.try(t, s, who, c.op, c.body)
 		if c.want == "" && err != nil || c.want != "" && (codeOf(err) != kmsapi.AccessDeniedException || !strings.Contains(err.Error(), c.want)) {
 			t.Errorf("%s: %v, want %q", c.what, err, c.want)
@@ -64,7 +64,7 @@ shares:
 	}
 
 	owner := w.caller(t, policy.Root, "root", account, nil)
-	owner.Asker.Shares = d
+	owner.Auth.Shares = d
 	for _, c := range []struct{ op, body, want string }{
 		{"ListKeyPolicies", `{"KeyId":"$k1"}`, `{"PolicyNames":["AWS_RAM","default"],"Truncated":false}`},
 		{"ListKeyPolicies", `{"KeyId":"$k4"}`, `{"PolicyNames":["default"],"Truncated":false}`},
@@ -145,7 +145,7 @@ shares:
 func list(t *testing.T, w *fixture, acct string, d *identity.Directory, owners string) (ids []string) {
 	t.Helper()
 	who := w.caller(t, policy.Root, "root", acct, nil)
-	who.Asker.Shares = d
+	who.Auth.Shares = d
 	marker := ""
 	for range 20 {
 		members := []string{`"Limit":1`}

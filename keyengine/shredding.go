@@ -117,7 +117,7 @@ func (d *draft) retireLeavesIfErased(before, after *family.MemberState) {
 }
 
 func (d *draft) retireUnusedLeaves() {
-	if d.facts.Leaf > d.NextLeaf() {
-		d.emit(LeavesPassed{Next: d.facts.Leaf})
+	if d.facts.FirstFreeLeaf > d.NextLeaf() {
+		d.emit(LeavesPassed{Next: d.facts.FirstFreeLeaf})
 	}
 }

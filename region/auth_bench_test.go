@@ -99,7 +99,7 @@ func BenchmarkAuthorize(b *testing.B) {
 			if x.andOneFits {
 				grant(benchUser, "Encrypt")
 			}
-			caller := &identity.Caller{Who: policy.Principal{Kind: policy.User, Account: "000000000000", ARN: benchUser, UserName: "alice"}}
+			caller := &identity.Caller{Attrs: policy.Principal{Kind: policy.User, Account: "000000000000", ARN: benchUser, UserName: "alice"}}
 			if x.iam != nil {
 				d, err := policy.ParseIdentity(document(x.iam...))
 				if err != nil {
@@ -120,9 +120,9 @@ func measure(b *testing.B, fx *fixture, caller *identity.Caller, key string) {
 	encrypt := func(decided bool) time.Duration {
 		call := &kmsapi.Call{RequestID: "r", Caller: caller.Principal(), Identity: caller}
 		start := time.Now()
-		call.Asker = (*keyengine.AuthRequest)(nil)
+		call.Auth = (*keyengine.AuthRequest)(nil)
 		if decided {
-			call.Asker = r.NewAuthRequest(call, in)
+			call.Auth = r.NewAuthRequest(call, in)
 		}
 		if _, err := r.EncryptHere(context.Background(), call, in); err != nil {
 			b.Fatal(err)

@@ -28,18 +28,18 @@ const (
 
 // Explanation is a human-readable account of an authorization decision.
 type Explanation struct {
-	Action    string     `json:"action"`
-	Resource  string     `json:"resource"`
-	Principal string     `json:"principal"`
-	Allowed   bool       `json:"allowed"`
-	Reason    string     `json:"reason"`            // such as key-policy, identity, root, grant or explicit-deny
-	By        string     `json:"by,omitempty"`      // location of the deciding statement or grant
-	Via       string     `json:"via,omitempty"`     // key policy statement or grant that delegates to IAM
-	Message   string     `json:"message,omitempty"` // error message that a denied caller receives
-	Note      string     `json:"note,omitempty"`    // caveat, such as missing identity information
-	Wrong     []string   `json:"wrong,omitempty"`   // in the submitted policy, with line numbers
-	Soft      bool       `json:"soft,omitempty"`    // denied, but let through in audit-only mode
-	Near      []NearMiss `json:"near,omitempty"`
+	Action     string     `json:"action"`
+	Resource   string     `json:"resource"`
+	Principal  string     `json:"principal"`
+	Allowed    bool       `json:"allowed"`
+	Reason     string     `json:"reason"`            // such as key-policy, identity, root, grant or explicit-deny
+	By         string     `json:"by,omitempty"`      // location of the deciding statement or grant
+	Via        string     `json:"via,omitempty"`     // key policy statement or grant that delegates to IAM
+	Message    string     `json:"message,omitempty"` // error message that a denied caller receives
+	Note       string     `json:"note,omitempty"`    // caveat, such as missing identity information
+	Problems   []string   `json:"wrong,omitempty"`   // in the submitted policy, with line numbers
+	Soft       bool       `json:"soft,omitempty"`    // denied, but let through in audit-only mode
+	NearMisses []NearMiss `json:"near,omitempty"`
 	// Tested holds the conditions of the statement By, each with the request's values.
 	Tested []string `json:"tested,omitempty"`
 }
@@ -55,7 +55,7 @@ type NearMiss struct {
 func newExplanation(d keyengine.AuthDecision) Explanation {
 	e := Explanation{
 		Action: d.Action, Resource: d.Resource, Principal: d.Principal,
-		Allowed: d.Allowed, Reason: d.Reason.String(), Message: d.Message, Soft: d.Soft, Tested: d.Conditions,
+		Allowed: d.Allowed, Reason: d.Reason.String(), Message: d.Message, Soft: d.AuditOnly, Tested: d.Conditions,
 	}
 	e.noteUnsupported(d.Unsupported)
 	e.noteWarnings(d.Warnings)
@@ -65,8 +65,8 @@ func newExplanation(d keyengine.AuthDecision) Explanation {
 	if d.Via.Layer != 0 {
 		e.Via = d.Via.String()
 	}
-	for _, n := range d.Near {
-		e.Near = append(e.Near, NearMiss{Where: n.String(), Deny: n.Deny, Failed: n.Failed})
+	for _, n := range d.NearMisses {
+		e.NearMisses = append(e.NearMisses, NearMiss{Where: n.String(), Deny: n.Deny, Failed: n.Failed})
 	}
 	return e
 }
@@ -120,7 +120,7 @@ func (l *decisionLog) add(d keyengine.AuthDecision) {
 // setExplainHeader writes the request's authorization decisions to the response header. It omits
 // near misses (statements and grants that almost matched) and conditions as needed to fit in maxExplanation.
 func setExplainHeader(call *kmsapi.Call) {
-	decisions, ok := call.Judgements.(*decisionLog)
+	decisions, ok := call.Decisions.(*decisionLog)
 	if !ok || call.ResponseHeader(headerExplain) != "" {
 		return
 	}
@@ -150,13 +150,13 @@ func setExplainHeader(call *kmsapi.Call) {
 func dropDetail(list []Explanation) bool {
 	e := &list[0]
 	for i := range list {
-		if len(list[i].Near)+len(list[i].Tested) > len(e.Near)+len(e.Tested) {
+		if len(list[i].NearMisses)+len(list[i].Tested) > len(e.NearMisses)+len(e.Tested) {
 			e = &list[i]
 		}
 	}
 	switch {
-	case len(e.Near) > 0:
-		e.Near = e.Near[:len(e.Near)-1]
+	case len(e.NearMisses) > 0:
+		e.NearMisses = e.NearMisses[:len(e.NearMisses)-1]
 	case len(e.Tested) > 0:
 		e.Tested = e.Tested[:len(e.Tested)-1]
 	default:

@@ -59,11 +59,11 @@ func Predict(directory *identity.Directory, v *keyengine.View, now int64, q *Rec
 // request, it does not stop at the first obstacle: it checks the alias, the authorization and the key's state.
 func (r *Region) Predict(v *keyengine.View, now int64, q *RecordedRequest) (p Prediction) {
 	facts, listed := r.recordedFacts(now, q)
-	auth := facts.Asker
+	auth := facts.Auth
 	if q.NewGrant != nil {
 		auth.Input = q.NewGrant
 	}
-	hasIAM := auth.Who.Kind != policy.Service
+	hasIAM := auth.Caller.Kind != policy.Service
 	p.AssumedIAM = !listed || (q.External && hasIAM && len(auth.Policies.Identity) == 0)
 	// The callback sees the key that the engine has found, and lets it go on to check the key's state.
 	var request *policy.Request
@@ -83,8 +83,8 @@ func (r *Region) Predict(v *keyengine.View, now int64, q *RecordedRequest) (p Pr
 		_, err := v.Use(facts, q.Permission, q.Key)
 		p.Unusable = err != nil
 	}
-	p.Allowed = p.Allowed || (auth.Soft && !q.External)
-	if !listed && !q.External && auth.Who.Kind != policy.FederatedUser {
+	p.Allowed = p.Allowed || (auth.AuditOnly && !q.External)
+	if !listed && !q.External && auth.Caller.Kind != policy.FederatedUser {
 		p.Explanation = Explanation{Reason: "no-principal"} // it has been removed from the identity file
 	}
 	return p
@@ -96,14 +96,14 @@ func (r *Region) recordedFacts(now int64, q *RecordedRequest) (facts keyengine.F
 	known, status, _ := r.directory().LookupPrincipal(r.Place.Partition, q.Principal)
 	caller := *cmp.Or(known, new(identity.Caller)) // the alias and the key's state do not depend on the caller
 	listed = known != nil && status == identity.Listed
-	q.complete(&caller.Who, listed)
+	q.complete(&caller.Attrs, listed)
 	auth := r.authRequestFor(&caller)
 	auth.ViaService, auth.EncryptionContext = q.ViaService, q.Context
-	auth.Given = policy.Values{"aws:securetransport": {"true"}}
+	auth.Overrides = policy.Values{"aws:securetransport": {"true"}}
 	for key, value := range q.Facts {
-		auth.Given[key] = nonEmpty(value)
+		auth.Overrides[key] = nonEmpty(value)
 	}
-	return keyengine.Facts{Now: now, Asker: auth, Caller: caller.Principal()}, listed
+	return keyengine.Facts{Now: now, Auth: auth, Caller: caller.Principal()}, listed
 }
 
 // complete adds the record's facts to the caller. listed reports whether the identity file defines the caller.
@@ -168,7 +168,7 @@ func (p *Prediction) authorize(q *RecordedRequest, r policy.Request, all policy.
 	}
 	p.Explanation = newExplanation(keyengine.AuthDecision{Decision: d})
 	p.Missing, p.Grant = missing, d.By.Grant
-	for _, where := range []policy.Where{d.Via, d.By} {
+	for _, where := range []policy.Location{d.Via, d.By} {
 		if where.Layer == policy.LayerResource && where.Policy != policy.SharedName {
 			p.Statement = where.Statement
 		}

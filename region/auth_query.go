@@ -65,12 +65,12 @@ func (r *Region) ExplainAccess(v *keyengine.View, now int64, q AccessQuery) (Exp
 
 	// Authorize as for a real request, and capture the decision.
 	var decision *keyengine.AuthDecision
-	auth.Instead = override
+	auth.PolicyOverride = override
 	auth.Explain = true
-	auth.Decided = func(d keyengine.AuthDecision) { decision = &d }
+	auth.OnDecision = func(d keyengine.AuthDecision) { decision = &d }
 	facts := r.systemFacts()
-	facts.Now, facts.Asker = now, auth
-	facts.Caller = kmsapi.Principal{Account: account, ARN: caller.Who.ARN}
+	facts.Now, facts.Auth = now, auth
+	facts.Caller = kmsapi.Principal{Account: account, ARN: caller.Attrs.ARN}
 	err = v.CheckPermission(facts, permission, q.Key)
 	if decision == nil { // no policy was evaluated, for example because the key does not exist
 		return Explanation{}, err
@@ -88,13 +88,13 @@ func (r *Region) ExplainAccess(v *keyengine.View, now int64, q AccessQuery) (Exp
 func (r *Region) queryAuthRequest(
 	v *keyengine.View, q AccessQuery, caller *identity.Caller,
 ) (a *keyengine.AuthRequest, account string, err error) {
-	account = caller.Who.Account
+	account = caller.Attrs.Account
 	a = r.authRequestFor(caller)
-	a.Given, a.EncryptionContext = splitContext(q.Context)
-	if hosts := a.Given["kms:viaservice"]; len(hosts) > 0 { // implies aws:ViaAWSService and its relatives
+	a.Overrides, a.EncryptionContext = splitContext(q.Context)
+	if hosts := a.Overrides["kms:viaservice"]; len(hosts) > 0 { // implies aws:ViaAWSService and its relatives
 		a.ViaService, _, _ = strings.Cut(hosts[0], ".")
 		if a.ViaService == hosts[0] { // only the service's name, so use its host name in this Region
-			delete(a.Given, "kms:viaservice")
+			delete(a.Overrides, "kms:viaservice")
 		}
 	}
 	if caller.IsService() {
@@ -114,7 +114,7 @@ func (r *Region) queryAuthRequest(
 // addServiceDefaults fills in the request context that an AWS service would send: aws:SourceAccount
 // and, for S3 and CloudWatch Logs, the source ARN as encryption context.
 func addServiceDefaults(service, account string, a *keyengine.AuthRequest) {
-	source := a.Given["aws:sourcearn"]
+	source := a.Overrides["aws:sourcearn"]
 	if len(source) > 0 {
 		if part := strings.SplitN(source[0], ":", 6); len(part) == 6 && part[4] != "" {
 			account = part[4]
@@ -125,8 +125,8 @@ func addServiceDefaults(service, account string, a *keyengine.AuthRequest) {
 			a.EncryptionContext = map[string]string{key: source[0]}
 		}
 	}
-	if a.Given["aws:sourceaccount"] == nil {
-		a.Given["aws:sourceaccount"] = nonEmpty(account)
+	if a.Overrides["aws:sourceaccount"] == nil {
+		a.Overrides["aws:sourceaccount"] = nonEmpty(account)
 	}
 }
 
@@ -161,11 +161,11 @@ func (r *Region) validatePolicy(text string) (*policy.Document, Explanation) {
 	doc, err := policy.Parse(text)
 	if err != nil {
 		problems := []string{policy.Diagnose(text).Error()}
-		return nil, Explanation{Reason: InvalidPolicy, Message: err.Error(), Wrong: problems}
+		return nil, Explanation{Reason: InvalidPolicy, Message: err.Error(), Problems: problems}
 	}
 	if err := doc.CheckConditions(); err != nil {
 		apiErr, _ := errors.AsType[*kmsapi.Error](err)
-		return nil, Explanation{Reason: InvalidPolicy, Message: apiErr.Error(), Wrong: []string{err.Error()}}
+		return nil, Explanation{Reason: InvalidPolicy, Message: apiErr.Error(), Problems: []string{err.Error()}}
 	}
 	var problems []string
 	for s, name := range doc.ARNs() {
@@ -175,7 +175,7 @@ func (r *Region) validatePolicy(text string) (*policy.Document, Explanation) {
 		}
 	}
 	if len(problems) > 0 {
-		return nil, Explanation{Reason: InvalidPolicy, Message: policy.InvalidPrincipals().Error(), Wrong: problems}
+		return nil, Explanation{Reason: InvalidPolicy, Message: policy.InvalidPrincipals().Error(), Problems: problems}
 	}
 	e := Explanation{Allowed: true, Reason: ValidPolicy}
 	if r.directory() == nil {
@@ -203,11 +203,11 @@ type ServedRequest struct {
 // ExplainServed authorizes a request again on v, the state that served it, and explains the decision.
 func (r *Region) ExplainServed(v *keyengine.View, q *ServedRequest) (e Explanation, err error) {
 	facts, _ := r.recordedFacts(q.AtMillis, &q.RecordedRequest)
-	auth := facts.Asker
+	auth := facts.Auth
 	auth.Input, auth.Explain = audit.Input(q.Operation, q.Parameters), true
-	auth.Context = auth.Given // for the requests that KMS makes for the caller, which replace Given
+	auth.Context = auth.Overrides // for the requests that KMS makes for the caller, which replace Given
 	if len(q.PrincipalTags) > 0 {
-		auth.Who.Tags = q.PrincipalTags
+		auth.Caller.Tags = q.PrincipalTags
 		delete(q.Facts, "aws:principaltag/") // which marks them as unknown
 	}
 
@@ -216,13 +216,13 @@ func (r *Region) ExplainServed(v *keyengine.View, q *ServedRequest) (e Explanati
 		_, missing = policy.EvaluatePartial(request, all, q.lacks)
 		return policy.Explain(request, all)
 	}
-	auth.Decided = func(d keyengine.AuthDecision) { e = newExplanation(d) }
+	auth.OnDecision = func(d keyengine.AuthDecision) { e = newExplanation(d) }
 
 	switch {
 	case q.Failed != nil && q.Failed.Check == kmsapi.CheckSession:
 		err = r.repeatSessionCheck(auth, q.Failed)
 	case q.Failed != nil:
-		auth.Soft = false // it was enforced, so stop at the first denial
+		auth.AuditOnly = false // it was enforced, so stop at the first denial
 		err = v.RepeatCheck(facts, q.Failed)
 	case q.Key == "":
 		err = v.AuthorizeResource(facts, q.Permission, q.Resource)
@@ -264,11 +264,11 @@ func (q *ServedRequest) hadResult(e *Explanation, err error) bool {
 
 // repeatSessionCheck is like [keyengine.View.RepeatCheck] for an STS request.
 func (r *Region) repeatSessionCheck(auth *keyengine.AuthRequest, d *kmsapi.Denial) error {
-	q, policies, err := r.directory().DeniedRequest(r.Place.Partition, r.Place.Region, *auth.Who, *auth.Policies, d)
+	q, policies, err := r.directory().DeniedRequest(r.Place.Partition, r.Place.Region, *auth.Caller, *auth.Policies, d)
 	if err != nil {
 		return err
 	}
-	auth.Decided(keyengine.AuthDecision{
+	auth.OnDecision(keyengine.AuthDecision{
 		Action:    q.Action,
 		Resource:  q.Resource.ARN,
 		Principal: q.Principal.ARN,

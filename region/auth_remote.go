@@ -18,7 +18,7 @@ import (
 // callerOf returns the request's authenticated caller. A request without a verified signature acts
 // as its account's root user.
 func (az *authorizer) callerOf(call *kmsapi.Call) *identity.Caller {
-	if c := identity.Of(call); c != nil {
+	if c := identity.CallerOf(call); c != nil {
 		return c
 	}
 	return az.directory().RootCaller(az.Place.Partition, call.Caller.Account)
@@ -27,7 +27,7 @@ func (az *authorizer) callerOf(call *kmsapi.Call) *identity.Caller {
 // principal returns the caller ARN to send to an external key manager. As in AWS, a role session is
 // identified by its role's ARN.
 func (az *authorizer) principal(call *kmsapi.Call) string {
-	return cmp.Or(az.callerOf(call).Who.Role, call.Caller.ARN)
+	return cmp.Or(az.callerOf(call).Attrs.Role, call.Caller.ARN)
 }
 
 // remoteCaller encodes the caller and request metadata for authorization in another Region.
@@ -56,7 +56,7 @@ func (w *writer) remoteCaller(call *kmsapi.Call, authorized bool) ([]byte, error
 // It runs up to twice per request: for the other Region's precheck, and when the committed change
 // arrives by replication (pre.Arrived). It leaves facts without an authorization request (Asker), so that the
 // engine skips authorization, if the precheck already passed or if pre names no caller.
-func (az *authorizer) setRemoteCaller(pre replication.ConsentRequest, facts *keyengine.Facts) *kmsapi.Error {
+func (az *authorizer) setRemoteCaller(pre replication.PrecheckRequest, facts *keyengine.Facts) *kmsapi.Error {
 	callerARN := pre.Init.By
 	var caller *identity.Caller
 	sent := new(identity.RemoteCaller) // the session and request context that the other Region sent, if any
@@ -87,14 +87,14 @@ func (az *authorizer) setRemoteCaller(pre replication.ConsentRequest, facts *key
 
 	original := &kmsapi.Call{
 		RequestID:     sent.RequestID,
-		Caller:        kmsapi.Principal{Account: caller.Who.Account, ARN: caller.Who.ARN},
+		Caller:        kmsapi.Principal{Account: caller.Attrs.Account, ARN: caller.Attrs.ARN},
 		Identity:      caller,
 		SourceIP:      sent.SourceIP,
 		UserAgent:     sent.UserAgent,
 		SourceARN:     sent.SourceARN,
 		SourceAccount: sent.SourceAccount,
 	}
-	facts.Asker = az.newAuthRequest(original, nil, nil) // without the API input or grant tokens
+	facts.Auth = az.newAuthRequest(original, nil, nil) // without the API input or grant tokens
 	facts.Caller = original.Caller
 	facts.Now = cmp.Or(sent.RequestTime, facts.Now)
 	return nil
@@ -102,7 +102,7 @@ func (az *authorizer) setRemoteCaller(pre replication.ConsentRequest, facts *key
 
 // decodeRemoteCaller decodes the caller identity in a precheck, which must match the ARN sent with it.
 // A newer format yields KMSInternalException instead of a denial, so that the sender retries.
-func (az *authorizer) decodeRemoteCaller(pre replication.ConsentRequest) (*identity.RemoteCaller, *kmsapi.Error) {
+func (az *authorizer) decodeRemoteCaller(pre replication.PrecheckRequest) (*identity.RemoteCaller, *kmsapi.Error) {
 	sent, err := identity.DecodeRemoteCaller(pre.Init.Caller)
 	switch {
 	case errors.Is(err, format.ErrNewer):

@@ -13,19 +13,19 @@ func TestSoftDenialIsLoggedOncePerRequest(t *testing.T) {
 	var log strings.Builder
 	az := authorizer{
 		Config:   Config{Logger: slog.New(slog.NewTextHandler(&log, nil))},
-		baseAuth: keyengine.AuthRequest{Soft: true},
+		baseAuth: keyengine.AuthRequest{AuditOnly: true},
 	}
 	denials := []keyengine.AuthDecision{
-		{Action: "kms:ReEncryptFrom", Resource: "a", Soft: true},
-		{Action: "kms:ReEncryptTo", Resource: "a", Soft: true},
-		{Action: "kms:ReEncryptTo", Resource: "b", Soft: true},
+		{Action: "kms:ReEncryptFrom", Resource: "a", AuditOnly: true},
+		{Action: "kms:ReEncryptTo", Resource: "a", AuditOnly: true},
+		{Action: "kms:ReEncryptTo", Resource: "b", AuditOnly: true},
 	}
 	const requests = 2
 	for range requests {
 		auth := az.newAuthRequest(&kmsapi.Call{}, nil, nil)
 		for range 3 { // as if concurrent writes made the handler repeat its read
 			for _, d := range denials {
-				auth.Decided(d)
+				auth.OnDecision(d)
 			}
 		}
 	}

@@ -51,7 +51,7 @@ func TestAdvanceClockRunsDueWork(t *testing.T) {
 			t.Errorf("after 6 of 7 days the key is %s", got)
 		}
 		c := fx.nodes[1].ReadClock()
-		if c.Next == nil || c.Next.What != "deletion" || c.Next.Ref.KeyID != *created.KeyMetadata.KeyId {
+		if c.Next == nil || c.Next.Description != "deletion" || c.Next.Ref.KeyID != *created.KeyMetadata.KeyId {
 			t.Fatalf("after 6 of 7 days the next work is %+v", c.Next)
 		}
 		if left := c.Next.At - c.Now; left > 24*hours+60_000 || left < 24*hours-60_000 {

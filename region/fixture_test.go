@@ -148,7 +148,7 @@ func newFixtureWith(t testing.TB, in fixtureConfig, skew ...time.Duration) *fixt
 			Store: reads, Log: log, Ring: ring, SaveRing: save, Peers: fx,
 			Primitives: builtin.Set(), Generator: generator{fx, i}, Random: rand.Reader, Wall: fx.wall(i),
 			RegionTime: regionTime,
-			Logger:     in.logger, Able: in.supportedLevel, NewRelay: in.relay, KeyManagers: in.managers.factory(i),
+			Logger:     in.logger, SupportedLevel: in.supportedLevel, NewRelay: in.relay, KeyManagers: in.managers.factory(i),
 			PendingShredders: in.pendingShredders,
 		}
 		config.Place.DropIn = in.choosable

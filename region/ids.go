@@ -12,13 +12,13 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/arn"
 )
 
-// idBytes returns n bytes for a new identifier, from Config.DrawID if set and otherwise at random.
+// idBytes returns n bytes for a new identifier, from Config.GenerateID if set and otherwise at random.
 func (st *state) idBytes(account string, n int) ([]byte, error) {
-	if st.DrawID == nil {
+	if st.GenerateID == nil {
 		return st.random(n)
 	}
 	b := make([]byte, n)
-	st.DrawID(account, b)
+	st.GenerateID(account, b)
 	return b, nil
 }
 
@@ -31,13 +31,13 @@ func (st *state) newKeyID(account string, multiRegion *bool) (string, error) {
 	if err != nil {
 		return "", fmt.Errorf("generate key ID: %w", err)
 	}
-	if st.DrawID == nil { // users' snapshots contain the fixed IDs
+	if st.GenerateID == nil { // users' snapshots contain the fixed IDs
 		id = arn.WithChecksum(id)
 	}
 	return arn.NewKeyID(id, multiRegion != nil && *multiRegion), nil
 }
 
-// SeededIDs returns a deterministic ID source for Config.DrawID. Each account has its own stream,
+// SeededIDs returns a deterministic ID source for Config.GenerateID. Each account has its own stream,
 // so parallel tests in different accounts do not affect each other's IDs. Do not reuse a seed in a
 // Region that already has IDs generated from it.
 func SeededIDs(seed string) func(account string, b []byte) {

@@ -238,20 +238,20 @@ type execution struct {
 func newExecution(state *checkpoint, index int, ring *keyring.Ring) *execution {
 	e := &execution{state: state, region: index, ring: ring, hsmKeys: map[*action]int{}, muted: true}
 	e.node = region.NewManual(region.Config{
-		Place:       placeOf(index),
-		Regions:     interleavedRegions,
-		Nodes:       1,
-		Store:       e,
-		Log:         e,
-		Ring:        ring,
-		Primitives:  builtin.Set(),
-		Generator:   generator{w: new(fixture)},
-		KeyManagers: e.openManager,
-		Random:      e,
-		Wall:        e.wall,
-		Directory:   func() *identity.Directory { return state.directory },
-		Able:        newestLevel,
-		Replication: state.settings,
+		Place:          placeOf(index),
+		Regions:        interleavedRegions,
+		Nodes:          1,
+		Store:          e,
+		Log:            e,
+		Ring:           ring,
+		Primitives:     builtin.Set(),
+		Generator:      generator{w: new(fixture)},
+		KeyManagers:    e.openManager,
+		Random:         e,
+		Wall:           e.wall,
+		Directory:      func() *identity.Directory { return state.directory },
+		SupportedLevel: newestLevel,
+		Replication:    state.settings,
 		NewRelay: func(inbox replication.Region) region.Relay {
 			e.inbox = inbox
 			return e
@@ -364,7 +364,7 @@ func (e *execution) Time() int64                             { return e.state.no
 func (*execution) WaitApplied(context.Context, uint64) error { return nil }
 func (*execution) StateHash() eventlog.StateHash             { return eventlog.StateHash{} }
 func (*execution) Life() uint64                              { return 1 }
-func (*execution) Born() int64                               { return 1 }
+func (*execution) CreatedAt() int64                          { return 1 }
 
 func (e *execution) Seq() uint64 {
 	defer e.noteRead(readOfPosition)
@@ -398,7 +398,7 @@ func (*execution) AwaitDelivery(context.Context, string, keyengine.Ref) {}
 func (*execution) HandoffProgress(keyengine.Ref) (int64, bool)          { return 0, true }
 func (*execution) LinkTrace(string, ...string)                          {}
 
-func (e *execution) Consent(ctx context.Context, dst string, query replication.ConsentRequest) (bool, *kmsapi.Error) {
+func (e *execution) Precheck(ctx context.Context, dst string, query replication.PrecheckRequest) (bool, *kmsapi.Error) {
 	index := slices.Index(interleavedRegions, dst)
 	if index == absentRegion {
 		return false, nil
@@ -414,13 +414,13 @@ func (e *execution) receive() error {
 	sender := e.state.view(1 - e.region)
 	var errs []error
 	for ref, member := range sender.Families() {
-		obligation := family.Obligation{To: to, What: family.SendRecord}
+		obligation := family.Obligation{To: to, Kind: family.SendRecord}
 		if slices.Contains(family.Obligations(from, member), obligation) {
 			command := keyengine.ReceiveRecord{Record: member.Shared, Certificates: member.Certificates}
 			var secrets []eventlog.Secret
 			for _, id := range family.MaterialsToSend(from, member, obligation) {
 				leaf, wrapped, _ := sender.KeySecret(ref, id)
-				command.Carried = append(command.Carried, keyengine.NewMaterial{ID: id})
+				command.Materials = append(command.Materials, keyengine.NewMaterial{ID: id})
 				secrets = append(secrets, eventlog.Secret{ID: id, Leaf: leaf, Wrapped: wrapped})
 			}
 			errs = append(errs, e.inbox.Propose(ctx, command, secrets))

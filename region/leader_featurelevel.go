@@ -30,10 +30,10 @@ func (w *writer) Archived(last eventlog.Link) { w.archived.Store(&last) }
 // unreachable, that is keyengine.BaseLevel, because its version is unknown.
 func (r *Region) raiseLevel(ctx context.Context) {
 	current := r.Level()
-	if r.Able == nil || current >= keyengine.FeatureLevel {
+	if r.SupportedLevel == nil || current >= keyengine.FeatureLevel {
 		return
 	}
-	supported, err := r.Able(ctx)
+	supported, err := r.SupportedLevel(ctx)
 	supported = min(max(supported, keyengine.BaseLevel), keyengine.FeatureLevel)
 	if supported <= current {
 		r.Logger.Debug("feature level not raised", "level", current, "supported", supported, "err", err)

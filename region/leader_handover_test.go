@@ -119,7 +119,7 @@ func (c firewalledConn) Write(p []byte) (int, error) {
 func TestEveryConfigHandsOver(t *testing.T) {
 	for name, change := range map[string]func(*region.Config){
 		"complete":                     func(*region.Config) {},
-		"feature level without leases": func(c *region.Config) { c.Able = nil },
+		"feature level without leases": func(c *region.Config) { c.SupportedLevel = nil },
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

@@ -244,7 +244,7 @@ func TestExternalKeyStoreReceivesRoleARN(t *testing.T) {
 	const account, role, session = "000000000000", "arn:aws:iam::000000000000:role/shop/till", "arn:aws:sts::000000000000:assumed-role/till/today"
 	_, err := fx.dispatch(t.Context(), 0, "Encrypt", &kmsapi.Call{
 		RequestID: "r", Caller: kmsapi.Principal{Account: account, ARN: session, AccessKeyID: "ASIA"},
-		Identity: &identity.Caller{Who: policy.Principal{Kind: policy.RoleSession, Account: account, ARN: session, Role: role}},
+		Identity: &identity.Caller{Attrs: policy.Principal{Kind: policy.RoleSession, Account: account, ARN: session, Role: role}},
 		Raw:      kmsapi.Raw{Header: map[string][]string{"X-Operation": {"Encrypt"}}, Body: []byte(input("KeyId", *created.KeyMetadata.KeyId, "Plaintext", "YQ=="))},
 	})
 	if err != nil {

@@ -70,7 +70,7 @@ func TestCustomKeyIDSurvivesReelection(t *testing.T) {
 		fx := newDropInFixture(t)
 		fx.lead(0)
 		synctest.Wait()
-		fx.group.Next(memlog.NewTerm)
+		fx.group.QueueOutcomes(memlog.NewTerm)
 		var key kmsapi.CreateKeyResponse
 		fx.do(0, "CreateKey", `{"Tags":[{"TagKey":"_custom_id_","TagValue":"`+id+`"}]}`, &key)
 		if got := *key.KeyMetadata.KeyId; got != id {
@@ -110,10 +110,10 @@ func TestLaggingFollowerFindsChosenID(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				const follower = 2
 				fx := newLeasedFixture(t, func(c *region.Config) { c.Place.DropIn = true })
-				fx.group.Hold(follower)
+				fx.group.PauseApply(follower)
 				fx.do(0, "CreateKey", `{"MultiRegion":true,"Tags":[{"TagKey":"_custom_id_","TagValue":"`+id+`"}]}`, nil)
 
-				time.AfterFunc(lease.Renew/2, func() { fx.group.Release(follower) })
+				time.AfterFunc(lease.Renew/2, func() { fx.group.ResumeApply(follower) })
 				fx.do(follower, "DescribeKey", input("KeyId", id), nil)
 			})
 		})

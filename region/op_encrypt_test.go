@@ -132,7 +132,7 @@ func TestKeyInUseDoesNotBlockApply(t *testing.T) {
 	fx := newFixture(t)
 	fx.lead(0)
 	id := fx.key("HMAC_256", keyspec.MAC)
-	call := &kmsapi.Call{Caller: kmsapi.Principal{Account: "000000000000"}, Asker: (*keyengine.AuthRequest)(nil)}
+	call := &kmsapi.Call{Caller: kmsapi.Principal{Account: "000000000000"}, Auth: (*keyengine.AuthRequest)(nil)}
 	err := fx.nodes[0].WhileUsing(call, id, func() { fx.do(0, "DisableKey", input("KeyId", id), nil) })
 	if err != nil {
 		t.Error(err)

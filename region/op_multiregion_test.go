@@ -62,7 +62,7 @@ type precheckRelay struct {
 	onConsent func() *kmsapi.Error
 }
 
-func (r *precheckRelay) Consent(context.Context, string, replication.ConsentRequest) (bool, *kmsapi.Error) {
+func (r *precheckRelay) Precheck(context.Context, string, replication.PrecheckRequest) (bool, *kmsapi.Error) {
 	return false, r.onConsent()
 }
 

@@ -18,10 +18,10 @@ import (
 // agreeingRelay is a fake Relay whose peer agrees to every precheck.
 type agreeingRelay struct {
 	recordingRelay
-	onConsent func(replication.ConsentRequest)
+	onConsent func(replication.PrecheckRequest)
 }
 
-func (r *agreeingRelay) Consent(_ context.Context, _ string, q replication.ConsentRequest) (bool, *kmsapi.Error) {
+func (r *agreeingRelay) Precheck(_ context.Context, _ string, q replication.PrecheckRequest) (bool, *kmsapi.Error) {
 	r.onConsent(q)
 	return true, nil
 }
@@ -29,8 +29,8 @@ func (r *agreeingRelay) Consent(_ context.Context, _ string, q replication.Conse
 func (*agreeingRelay) Lag() []relay.Lag { return nil }
 
 func TestPrecheckNamesKey(t *testing.T) {
-	var got replication.ConsentRequest
-	peer := &agreeingRelay{onConsent: func(q replication.ConsentRequest) { got = q }}
+	var got replication.PrecheckRequest
+	peer := &agreeingRelay{onConsent: func(q replication.PrecheckRequest) { got = q }}
 	fx := newFixtureWith(t, fixtureConfig{
 		place: place, regions: []string{place.Region, "eu-west-1"}, logger: slog.New(slog.DiscardHandler),
 		relay: func(replication.Region) region.Relay { return peer },
@@ -62,7 +62,7 @@ func TestStatusArrivesDuringTrialRun(t *testing.T) {
 func promoteWithStatusAtRead(t *testing.T, n int) (arrived bool) {
 	var beforeRead func(row string)
 	var primary replication.Region
-	peer := &agreeingRelay{onConsent: func(replication.ConsentRequest) { beforeRead = nil }}
+	peer := &agreeingRelay{onConsent: func(replication.PrecheckRequest) { beforeRead = nil }}
 	fx := newFixtureWith(t, fixtureConfig{
 		place: place, regions: []string{place.Region, "eu-west-1"}, logger: slog.New(slog.DiscardHandler),
 		relay: func(r replication.Region) region.Relay {

@@ -87,7 +87,7 @@ func TestInvalidSeeds(t *testing.T) {
 		"spec without the usage":  {KeyID: seededID, Request: spec("SYMMETRIC_DEFAULT")},
 	} {
 		recorded := false
-		fx.nodes[0].Record = func(c audit.Call) { recorded = c.Fault != nil && c.Output == nil }
+		fx.nodes[0].Audit = func(c audit.Call) { recorded = c.Err != nil && c.Output == nil }
 		if created, err := fx.nodes[0].Seed(t.Context(), seedCall(name), key); created || code(err) != kmsapi.ValidationException || !recorded {
 			t.Errorf("%s: created %t, audited as a failure %t, %v", name, created, recorded, err)
 		}

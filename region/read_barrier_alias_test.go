@@ -32,9 +32,9 @@ func TestLeaseHolderWaitsForPreviousAliasTarget(t *testing.T) {
 		}
 		fx.syncNodes()
 
-		fx.group.Hold(follower)
+		fx.group.PauseApply(follower)
 		fx.do(0, "DisableKey", input("KeyId", previous), nil)
-		time.AfterFunc(lease.Renew/2, func() { fx.group.Release(follower) })
+		time.AfterFunc(lease.Renew/2, func() { fx.group.ResumeApply(follower) })
 		_, _, err = fx.call(follower, "Encrypt", "", input("KeyId", "alias/x", "Plaintext", "aGk="))
 		if code(err) != kmsapi.DisabledException {
 			t.Errorf("Encrypt returned %v, want DisabledException", err)

@@ -61,7 +61,7 @@ func TestLeaseHolderWaitsForNewKey(t *testing.T) {
 				fx := newLeasedFixture(t)
 				var older, created kmsapi.CreateKeyResponse
 				fx.do(0, "CreateKey", creation, &older)
-				fx.group.Hold(follower)
+				fx.group.PauseApply(follower)
 				fx.do(0, "CreateKey", creation, &created)
 
 				// This read shows that the follower relies on the announcements: ReadIndex would wait for the new key.
@@ -70,7 +70,7 @@ func TestLeaseHolderWaitsForNewKey(t *testing.T) {
 					fx.do(follower, "DescribeKey", input("KeyId", *older.KeyMetadata.KeyId), nil)
 				}
 
-				time.AfterFunc(lease.Renew/2, func() { fx.group.Release(follower) })
+				time.AfterFunc(lease.Renew/2, func() { fx.group.ResumeApply(follower) })
 				fx.do(follower, "DescribeKey", input("KeyId", *created.KeyMetadata.KeyId), nil)
 			})
 		})

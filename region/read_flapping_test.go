@@ -14,7 +14,7 @@ func TestFlapping(t *testing.T) {
 	order := func(level string) (shown string) {
 		fx := newFixture(t)
 		fx.lead(0)
-		fx.group.Hold(2)
+		fx.group.PauseApply(2)
 		var created kmsapi.CreateKeyResponse
 		fx.do(0, "CreateKey", `{}`, &created)
 		body := fmt.Sprintf(`{"KeyId":%q}`, *created.KeyMetadata.KeyId)
@@ -73,7 +73,7 @@ func TestFlappingHonorsGrantTokens(t *testing.T) {
 	fx.lead(0)
 	key, body := newGrantRequest(t, fx)
 	fx.do(2, "DescribeKey", input("KeyId", key), nil)
-	fx.group.Hold(2)
+	fx.group.PauseApply(2)
 	var grant kmsapi.CreateGrantResponse
 	fx.do(0, "CreateGrant", body, &grant)
 	for range 20 {

@@ -52,7 +52,7 @@ func (c *grantCache) candidates(prefix string, query keyengine.GrantQuery, load 
 			l.mu.RLock() // any later change is concurrent with this request
 		}
 		defer l.mu.RUnlock()
-		l.index.Fitting(query)(yield)
+		l.index.Candidates(query)(yield)
 	}
 }
 

@@ -61,15 +61,15 @@ func (p *pastState) run(
 ) (any, error) {
 	c := p.live.Config
 	c.Store, c.Generator = pastStore{p.live.Store, p}, generator
-	c.NewRelay, c.KeyManagers, c.DrawID, c.Record, c.Journal = nil, nil, nil, nil, nil
+	c.NewRelay, c.KeyManagers, c.GenerateID, c.Audit, c.Journal = nil, nil, nil, nil, nil
 	r := assemble(c)
 	r.clock, r.past = p.live.clock, true
 	defer r.materials.clear()
 
 	// Leave the real request's response headers and authorization decisions untouched.
 	copied, auth := *call, *r.authRequestOf(call)
-	auth.Decided = nil
-	copied.Reply, copied.Asker = nil, &auth
+	auth.OnDecision = nil
+	copied.Reply, copied.Auth = nil, &auth
 	return r.serveHere(ctx, op, &copied, in)
 }
 

@@ -65,9 +65,9 @@ func (c *rowCache) put(key []byte, d keyengine.Decoded, asOf uint64) {
 // sizeOf estimates the bytes used by a cached row and its decoded value.
 func sizeOf(key []byte, d keyengine.Decoded) int { return len(key) + 4*len(d.Row) + 512 }
 
-// Fitting yields the IDs of the grantee's grants on key that may match the query. It implements
+// Candidates yields the IDs of the grantee's grants on key that may match the query. It implements
 // keyengine.RowCache.
-func (c *rowCache) Fitting(key keyengine.Ref, grantee string, query keyengine.GrantQuery) iter.Seq[string] {
+func (c *rowCache) Candidates(key keyengine.Ref, grantee string, query keyengine.GrantQuery) iter.Seq[string] {
 	load := func(prefix string, index *keyengine.GrantIndex, changed []string) {
 		c.loadGrants(key, prefix, index, changed)
 	}

@@ -83,7 +83,7 @@ func (fx *cacheFixture) decide(state rows.Writer, c keyengine.Command) {
 }
 
 func facts(a *keyengine.AuthRequest) keyengine.Facts {
-	return keyengine.Facts{Now: 1_000_000, Caller: kmsapi.Principal{Account: cacheAccount, ARN: granteeRoot}, Asker: a}
+	return keyengine.Facts{Now: 1_000_000, Caller: kmsapi.Principal{Account: cacheAccount, ARN: granteeRoot}, Auth: a}
 }
 
 // generateContext generates a small encryption context whose keys may differ only in case.
@@ -180,7 +180,7 @@ func (fx *cacheFixture) query() authQuery {
 
 // authorize returns the authorization decision for q under view v.
 func (q authQuery) authorize(v *keyengine.View, key keyengine.Ref) (got keyengine.AuthDecision) {
-	a := &keyengine.AuthRequest{Who: &q.who, Policies: new(policy.Policies), Decided: func(j keyengine.AuthDecision) { got = j }}
+	a := &keyengine.AuthRequest{Caller: &q.who, Policies: new(policy.Policies), OnDecision: func(j keyengine.AuthDecision) { got = j }}
 	f, id := facts(a), &key.KeyID
 	switch q.op {
 	case "Encrypt":
@@ -347,7 +347,7 @@ func TestGrantCacheIsLinearizable(t *testing.T) {
 	var created kmsapi.CreateKeyResponse
 	fx.do(0, "CreateKey", `{}`, &created)
 	key := *created.KeyMetadata.KeyId
-	caller := &identity.Caller{Who: policy.Principal{Kind: policy.User, Account: "000000000000", ARN: benchUser, UserName: "alice"}}
+	caller := &identity.Caller{Attrs: policy.Principal{Kind: policy.User, Account: "000000000000", ARN: benchUser, UserName: "alice"}}
 	encrypt := func(context string) error {
 		call := &kmsapi.Call{
 			RequestID: "r", Caller: caller.Principal(), Identity: caller, Consistency: "eventual",

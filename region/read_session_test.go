@@ -23,7 +23,7 @@ func TestSessionTokenWait(t *testing.T) {
 		took    time.Duration
 		code    string
 	}{
-		{name: "node catches up", level: "eventual", happens: func(fx *fixture) { time.Sleep(time.Second); fx.group.Release(2) }, took: time.Second},
+		{name: "node catches up", level: "eventual", happens: func(fx *fixture) { time.Sleep(time.Second); fx.group.ResumeApply(2) }, took: time.Second},
 		{name: "forwarded to the leader", level: "eventual", took: 2 * time.Second},
 		{name: "session level", level: "session", took: 2 * time.Second},
 		{name: "bounded level", level: "bounded=60000", took: 2 * time.Second},
@@ -33,7 +33,7 @@ func TestSessionTokenWait(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				fx := newFixture(t)
 				fx.lead(0)
-				fx.group.Hold(2)
+				fx.group.PauseApply(2)
 				var created kmsapi.CreateKeyResponse
 				fx.do(0, "CreateKey", `{}`, &created)
 				if c.happens != nil {
@@ -88,10 +88,10 @@ func TestSessionTokenCoversRetry(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fx := newFixture(t)
 		fx.lead(0)
-		fx.group.Hold(2)
+		fx.group.PauseApply(2)
 		var created kmsapi.CreateKeyResponse
 		fx.do(0, "CreateKey", `{}`, &created)
-		time.AfterFunc(100*time.Millisecond, func() { fx.group.Release(2) })
+		time.AfterFunc(100*time.Millisecond, func() { fx.group.ResumeApply(2) })
 
 		body := input("KeyId", *created.KeyMetadata.KeyId, "Plaintext", "aGk=")
 		call, err := fx.sendInSession(2, "Encrypt", "session", "", body)
@@ -112,7 +112,7 @@ func TestSessionTokenOfLaterLife(t *testing.T) {
 		fx := newFixture(t)
 		fx.lead(0)
 		fx.syncNodes()
-		fx.group.Hold(follower)
+		fx.group.PauseApply(follower)
 		if err := fx.nodes[0].BeginLifeAfter(t.Context(), 1); err != nil {
 			t.Fatal(err)
 		}

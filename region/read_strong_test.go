@@ -73,7 +73,7 @@ func newStrongLoad(t *testing.T, log func(eventlog.Log) eventlog.Log) *strongLoa
 	s.key = *created.KeyMetadata.KeyId
 	s.entries = append(s.entries, history.Entry{
 		Client: "maker", Region: place.Region, Level: "strong", Operation: "CreateKey", Start: s.clock.Add(1), End: s.clock.Add(1),
-		Outcome: history.OK, Answer: history.Response{Key: s.key, State: "Enabled"},
+		Outcome: history.OK, Response: history.Response{Key: s.key, State: "Enabled"},
 	})
 	return s
 }
@@ -107,7 +107,7 @@ func (s *strongLoad) run(writers, rounds int) *history.History {
 	rng, leader := mathrand.New(mathrand.NewPCG(1, 1)), 0
 	for range rounds {
 		next := (leader + 1 + rng.IntN(2)) % 3
-		s.w.group.Cut(leader)
+		s.w.group.Partition(leader)
 		s.w.group.Elect(next)
 		s.write("main", next)
 		var deposed sync.WaitGroup
@@ -137,7 +137,7 @@ func (s *strongLoad) write(client string, i int) {
 func (s *strongLoad) call(client string, i int, operation, text, body string) {
 	e := history.Entry{
 		Client: client, Region: place.Region, Level: "strong", Operation: operation, Outcome: history.OK,
-		Ask: history.Request{Key: s.key, Description: text}, Start: s.clock.Add(1),
+		Request: history.Request{Key: s.key, Description: text}, Start: s.clock.Add(1),
 	}
 	out, _, err := s.w.callAt(i, operation, "strong", body)
 	e.End = s.clock.Add(1)
@@ -150,7 +150,7 @@ func (s *strongLoad) call(client string, i int, operation, text, body string) {
 	case operation == "DescribeKey":
 		var described kmsapi.DescribeKeyResponse
 		decode(s.t, out, &described)
-		e.Answer = history.Response{Key: s.key, State: string(*described.KeyMetadata.KeyState), Description: *described.KeyMetadata.Description}
+		e.Response = history.Response{Key: s.key, State: string(*described.KeyMetadata.KeyState), Description: *described.KeyMetadata.Description}
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -193,7 +193,7 @@ func TestUnconfirmedLeaderReturnsNoRejection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fx := newStrongLoad(t, func(l eventlog.Log) eventlog.Log { return announcedTermLog{l} })
 		synctest.Wait()
-		fx.w.group.Cut(0)
+		fx.w.group.Partition(0)
 		fx.w.group.Elect(1)
 		fx.w.do(1, "CreateAlias", input("AliasName", "alias/a", "TargetKeyId", fx.key), nil)
 		_, _, err := fx.w.call(0, "DeleteAlias", "", input("AliasName", "alias/a"))

@@ -19,7 +19,7 @@ func (st *state) facts(call *kmsapi.Call) keyengine.Facts {
 		RequestID: call.RequestID,
 		Caller:    call.Caller,
 		Regions:   st.regions(),
-		Asker:     st.authRequestOf(call),
+		Auth:      st.authRequestOf(call),
 		Identify:  st.identifyFunc,
 		Seeding:   call.Seeding,
 	}

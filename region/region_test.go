@@ -56,8 +56,8 @@ func TestForwardedRequestWithoutOutput(t *testing.T) {
 // attempt.
 func TestRetryIsDeduplicated(t *testing.T) {
 	for name, outcome := range map[string]memlog.Outcome{
-		"reply lost": memlog.LostReply, "entry late": memlog.Late, "entry lost": memlog.LostEntry,
-		"refused": memlog.Refused, "term changed in between": memlog.NewTerm,
+		"reply lost": memlog.LostReply, "entry late": memlog.LateCommit, "entry lost": memlog.LostEntry,
+		"refused": memlog.NotLeader, "term changed in between": memlog.NewTerm,
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -68,7 +68,7 @@ func TestRetryIsDeduplicated(t *testing.T) {
 				elections.Go(func() { fx.keepElecting(ctx, mathrand.New(mathrand.NewPCG(1, 2))) })
 				defer elections.Wait()
 				defer cancel()
-				fx.group.Next(outcome)
+				fx.group.QueueOutcomes(outcome)
 				first, _, err := fx.call(1, "CreateKey", "one", `{}`)
 				if err != nil {
 					t.Fatal(err)
@@ -98,7 +98,7 @@ func TestAcknowledgedRequestsApplyOnce(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				fx := newFixture(t)
 				fx.lead(0)
-				fx.group.Chaos(mathrand.New(mathrand.NewPCG(seed, 7)), 0.15)
+				fx.group.FailRandomly(mathrand.New(mathrand.NewPCG(seed, 7)), 0.15)
 				ctx, cancel := context.WithCancel(t.Context())
 				var elections sync.WaitGroup
 				elections.Go(func() { fx.keepElecting(ctx, mathrand.New(mathrand.NewPCG(seed, 3))) })
@@ -119,7 +119,7 @@ func TestAcknowledgedRequestsApplyOnce(t *testing.T) {
 					})
 				}
 				clients.Wait()
-				fx.group.Chaos(nil, 0)
+				fx.group.FailRandomly(nil, 0)
 				var keys kmsapi.ListKeysResponse
 				fx.do(0, "ListKeys", `{"Limit":1000}`, &keys)
 				cancel()
@@ -152,7 +152,7 @@ func TestCryptographyOnLaggingNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fx := newFixture(t)
 		fx.lead(0)
-		fx.group.Hold(2) // node 3 stops applying the log
+		fx.group.PauseApply(2) // node 3 stops applying the log
 		var created kmsapi.CreateKeyResponse
 		fx.do(0, "CreateKey", `{}`, &created)
 		encrypt := fmt.Sprintf(`{"KeyId":%q,"Plaintext":"aGVsbG8="}`, *created.KeyMetadata.KeyId)
@@ -161,10 +161,10 @@ func TestCryptographyOnLaggingNode(t *testing.T) {
 		if code(err) != kmsapi.KMSInternalException {
 			t.Errorf("Encrypt with a new key on a lagging node returned %v, want KMSInternalException", err)
 		}
-		fx.group.Release(2)
+		fx.group.ResumeApply(2)
 		fx.do(2, "Encrypt", encrypt, nil)
 
-		fx.group.Hold(2)
+		fx.group.PauseApply(2)
 		fx.do(0, "DisableKey", fmt.Sprintf(`{"KeyId":%q}`, *created.KeyMetadata.KeyId), nil)
 		if _, _, err := fx.callAt(2, "Encrypt", "eventual", encrypt); err != nil {
 			t.Errorf("eventual, from the applied state: %v", err)
@@ -172,7 +172,7 @@ func TestCryptographyOnLaggingNode(t *testing.T) {
 		if _, _, err := fx.call(2, "Encrypt", "", encrypt); code(err) != kmsapi.KMSInternalException {
 			t.Errorf("Encrypt with a disabled key on a lagging node returned %v, want KMSInternalException", err)
 		}
-		fx.group.Release(2)
+		fx.group.ResumeApply(2)
 		if _, _, err := fx.call(2, "Encrypt", "", encrypt); code(err) != kmsapi.DisabledException {
 			t.Errorf("after catching up: %v", err)
 		}
@@ -183,7 +183,7 @@ func TestConsistencyLevels(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fx := newFixture(t)
 		fx.lead(0)
-		fx.group.Hold(2)
+		fx.group.PauseApply(2)
 		var created kmsapi.CreateKeyResponse
 		fx.do(0, "CreateKey", `{}`, &created)
 		describe := func(level, session string) (*kmsapi.Call, error) {
@@ -216,7 +216,7 @@ func TestConsistencyLevels(t *testing.T) {
 		if _, err := describe("sometimes", ""); code(err) != kmsapi.ValidationException || !strings.Contains(err.Error(), "bounded=<ms>") {
 			t.Errorf("an unknown level: %v", err)
 		}
-		fx.group.Release(2)
+		fx.group.ResumeApply(2)
 		if call, err := describe("bounded=60000", ""); err != nil || call.ResponseHeader(region.HeaderSession) != "us-east-1.1.1" {
 			t.Errorf("bounded: %v, headers %v", err, call.Reply)
 		}
@@ -248,7 +248,7 @@ func TestDeposedLeaderServesNoStaleReads(t *testing.T) {
 					var created kmsapi.CreateKeyResponse
 					fx.do(0, "CreateKey", `{}`, &created)
 					fx.group.Elect(1)
-					fx.group.Hold(0)
+					fx.group.PauseApply(0)
 					fx.do(1, "DisableKey", fmt.Sprintf(`{"KeyId":%q}`, *created.KeyMetadata.KeyId), nil)
 					fx.staleClaims.Store(staleClaims)
 					out, _, err := fx.callAt(0, "DescribeKey", level, fmt.Sprintf(`{"KeyId":%q}`, *created.KeyMetadata.KeyId))
@@ -258,7 +258,7 @@ func TestDeposedLeaderServesNoStaleReads(t *testing.T) {
 					if err == nil && *d.KeyMetadata.KeyState == kmsapi.KeyStateEnabled {
 						t.Errorf("deposed leader returned state %s for a disabled key", *d.KeyMetadata.KeyState)
 					}
-					fx.group.Release(0)
+					fx.group.ResumeApply(0)
 				})
 			})
 		}
@@ -275,7 +275,7 @@ func TestStaleAliasCausesNoRejection(t *testing.T) {
 		fx.do(0, "CreateKey", `{"KeySpec":"HMAC_256","KeyUsage":"GENERATE_VERIFY_MAC"}`, &present)
 		fx.do(0, "CreateAlias", fmt.Sprintf(`{"AliasName":"alias/x","TargetKeyId":%q}`, *old.KeyMetadata.KeyId), nil)
 		fx.do(2, "ListAliases", `{}`, nil) // wait for node 3 to catch up
-		fx.group.Hold(2)
+		fx.group.PauseApply(2)
 		fx.do(0, "UpdateAlias", fmt.Sprintf(`{"AliasName":"alias/x","TargetKeyId":%q}`, *present.KeyMetadata.KeyId), nil)
 		var mac kmsapi.GenerateMacResponse
 		fx.do(0, "GenerateMac", `{"KeyId":"alias/x","MacAlgorithm":"HMAC_SHA_256","Message":"aGVsbG8="}`, &mac)
@@ -283,7 +283,7 @@ func TestStaleAliasCausesNoRejection(t *testing.T) {
 		if _, _, err := fx.call(2, "VerifyMac", "", verify); code(err) != kmsapi.KMSInternalException {
 			t.Errorf("VerifyMac on a lagging node returned %v, want KMSInternalException", err)
 		}
-		fx.group.Release(2)
+		fx.group.ResumeApply(2)
 		fx.do(2, "VerifyMac", verify, nil)
 	})
 }

@@ -30,7 +30,7 @@ func TestLeaderTasksWaitForBeforeStart(t *testing.T) {
 			time.Sleep(10 * time.Second)
 			connected.Store(true)
 		}
-		c.Able = func(context.Context) (uint32, error) {
+		c.SupportedLevel = func(context.Context) (uint32, error) {
 			if !connected.Load() {
 				t.Error("a leader's task ran before BeforeStart had returned")
 			}

@@ -64,7 +64,7 @@ func (r *Relay) Attempts() []Attempt {
 
 // noteAttempt adds the result of sending m to the history of recent attempts, and logs it. Only key
 // records and replicas' status reports count. sentMillis is in Region time, an adjustable clock.
-func (r *Relay) noteAttempt(m *relay.Message, sentMillis int64, batched bool, resp *relay.Answer, err error) {
+func (r *Relay) noteAttempt(m *relay.Message, sentMillis int64, batched bool, resp *relay.Response, err error) {
 	// Nothing was sent. This is routine for a new leader, which must first learn the peer's public key.
 	if errors.Is(err, errNoKey) {
 		return

@@ -122,7 +122,7 @@ func (s *session) sendBatch(messages []*relay.Message) {
 
 	outcomes := make([]relay.Event, 0, len(sent))
 	for i, m := range sent {
-		var response *relay.Answer
+		var response *relay.Response
 		err := batchErr // a failed request fails every part
 		if batchErr == nil {
 			response, err = s.handlePartResponse(ctx, batch.Parts[i].Kind, i, len(sent), batchResp, envelope)
@@ -143,7 +143,7 @@ func (s *session) sendBatch(messages []*relay.Message) {
 // key) and returns errCannotOpen.
 func (s *session) handlePartResponse(
 	ctx context.Context, kind Kind, i, parts int, a *ResponseBody, e *Envelope,
-) (*relay.Answer, error) {
+) (*relay.Response, error) {
 	switch {
 	case a.Code == CodeRetry, a.Code == CodeRejected: // applies to the whole batch
 		return s.handleResponse(ctx, kind, a, e)
@@ -181,7 +181,7 @@ func (s *session) serveBatch(ctx context.Context, e *Envelope) (*ResponseBody, e
 	}
 	type partState struct {
 		message  *relay.Message // nil if decoding alone produced resp or err
-		response <-chan *relay.Answer
+		response <-chan *relay.Response
 		resp     *ResponseBody
 		err      error
 	}

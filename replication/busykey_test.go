@@ -111,7 +111,7 @@ func TestBusyReplicaReportsStatus(t *testing.T) {
 			withFixture(t, quick, func(fx *fixture) {
 				ref := fx.replicated()
 				fx.lag(delays{lagprofile.Status: busyLag})
-				reported := func() uint64 { return fx.member(east, ref).View[0].SV }
+				reported := func() uint64 { return fx.member(east, ref).Statuses[0].SV }
 				for range 2 {
 					fx.changeStatus(west, ref)
 					time.Sleep(2 * busyLag) // a delay must not run from this change, which is then acknowledged

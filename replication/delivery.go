@@ -47,8 +47,8 @@ func (s *session) watchDelivery(peer string, ref keyengine.Ref) (d *delivery) {
 	s.withMachine(func() {
 		local := s.state.Family(ref)
 		obligations := family.Obligations(s.config.Place.Region, local)
-		needed := slices.Contains(obligations, family.Obligation{To: peer, What: family.SendRecord})
-		if !needed || s.state.Dues(ref, peer, AckedStatus{}).Record > s.state.now {
+		needed := slices.Contains(obligations, family.Obligation{To: peer, Kind: family.SendRecord})
+		if !needed || s.state.DueTimes(ref, peer, AckedStatus{}).Record > s.state.now {
 			return
 		}
 		d = &delivery{peer: peer, ref: ref, version: local.Shared.Version, done: make(chan struct{})}

@@ -59,7 +59,7 @@ func samples() map[string]any {
 			Applied: family.Version{Gen: 1, GenBy: west, Epoch: 2}, Held: []family.MaterialID{id(1)}, Ready: 2, Reason: "because",
 		}},
 		"key":    key,
-		"pre":    &replication.PrecheckBody{Nonce: nonce, Request: replication.ConsentRequest{Operation: replication.PreReplicate, Partition: "aws", Account: account, KeyID: "mrk-1", From: east, Init: family.Init{By: caller}}},
+		"pre":    &replication.PrecheckBody{Nonce: nonce, Request: replication.PrecheckRequest{Operation: replication.PrecheckReplicate, Partition: "aws", Account: account, KeyID: "mrk-1", From: east, Init: family.Init{By: caller}}},
 		"digest": digest,
 		"answer": &replication.ResponseBody{
 			Request: [32]byte{5}, Code: replication.CodeNewer, Version: family.Version{Epoch: 1}, Incarnation: family.Version{Epoch: 1}, StatusVersion: 2,

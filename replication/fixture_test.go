@@ -123,7 +123,7 @@ func (s *fakeRegion) append(c keyengine.Command, secrets []eventlog.Secret, chan
 	return d, nil
 }
 
-func (s *fakeRegion) Precheck(context.Context, replication.ConsentRequest) *kmsapi.Error {
+func (s *fakeRegion) Precheck(context.Context, replication.PrecheckRequest) *kmsapi.Error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.precheckPanics {
@@ -147,7 +147,7 @@ func (s *fakeRegion) Life() uint64 {
 	return max(s.life, keyengine.NewView(&s.rows, s.place).Life())
 }
 
-func (s *fakeRegion) Outlived(ctx context.Context, remembered uint64) error {
+func (s *fakeRegion) StartRecovery(ctx context.Context, remembered uint64) error {
 	return s.Propose(ctx, keyengine.BeginLife{Life: remembered + 1}, nil)
 }
 

@@ -69,20 +69,20 @@ func (i *inbox) take() (events []relay.Event) {
 type pendingResponses struct {
 	mu      sync.Mutex
 	last    uint64
-	waiting map[uint64]chan *relay.Answer
+	waiting map[uint64]chan *relay.Response
 }
 
 // register assigns m a unique ID and returns the channel for its response. The caller must call
 // unregister when it stops waiting.
-func (p *pendingResponses) register(m *relay.Message) (response <-chan *relay.Answer, unregister func()) {
+func (p *pendingResponses) register(m *relay.Message) (response <-chan *relay.Response, unregister func()) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.waiting == nil {
-		p.waiting = make(map[uint64]chan *relay.Answer)
+		p.waiting = make(map[uint64]chan *relay.Response)
 	}
 	p.last++
 	m.ID = p.last
-	c := make(chan *relay.Answer, 1)
+	c := make(chan *relay.Response, 1)
 	p.waiting[m.ID] = c
 	return c, func() {
 		p.mu.Lock()
@@ -91,7 +91,7 @@ func (p *pendingResponses) register(m *relay.Message) (response <-chan *relay.An
 	}
 }
 
-func (p *pendingResponses) deliver(a *relay.Answer) {
+func (p *pendingResponses) deliver(a *relay.Response) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if c := p.waiting[a.ID]; c != nil {

@@ -68,7 +68,7 @@ func TestUndecodablePrecheckFails(t *testing.T) {
 		ref, relay := fx.create(east), fx.regions[east].relay
 		pre := precheckOf(ref)
 		pre.Init.Caller = make([]byte, family.MaxCaller+1) // over the limit
-		if _, f := relay.Consent(context.Background(), west, pre); f == nil || f.Code != kmsapi.KMSInternalException {
+		if _, f := relay.Precheck(context.Background(), west, pre); f == nil || f.Code != kmsapi.KMSInternalException {
 			t.Errorf("got %v, want KMSInternalException", f)
 		}
 	})

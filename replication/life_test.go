@@ -33,7 +33,7 @@ func TestResponseOfEarlierLifeIsWithheld(t *testing.T) {
 			s.precheckErr = kmsapi.Errorf(kmsapi.AccessDeniedException, "decided in life 1")
 			s.afterPrecheck = func() { s.life, s.precheckErr = 2, nil }
 		})
-		if _, denial := fx.regions[east].relay.Consent(fx.t.Context(), west, precheckOf(fx.create(east))); denial != nil {
+		if _, denial := fx.regions[east].relay.Precheck(fx.t.Context(), west, precheckOf(fx.create(east))); denial != nil {
 			fx.t.Errorf("the response of life 2 was %v", denial)
 		}
 	})
@@ -45,7 +45,7 @@ func TestReplicaAfterPrecheckIsNotTakenForLost(t *testing.T) {
 		time.Sleep(time.Second)
 		fx.do(west, keyengine.BeginLife{Life: 2})
 		ref := fx.create(east)
-		if accepted, denial := fx.regions[east].relay.Consent(fx.t.Context(), west, precheckOf(ref)); !accepted {
+		if accepted, denial := fx.regions[east].relay.Precheck(fx.t.Context(), west, precheckOf(ref)); !accepted {
 			fx.t.Fatalf("the precheck has no agreement: %v", denial)
 		}
 		fx.replicate(east, ref, west)

@@ -10,8 +10,8 @@ import (
 func TestRecordWithNewReplicaAsksForReplicateKey(t *testing.T) {
 	version := family.Version{Seq: 1}
 	record := &family.Record{Version: version, Primary: east, Members: []family.Member{{Region: west, Inc: version}}}
-	request, needed := replication.ConsentNeeded(west, new(family.MemberState), record)
-	if !needed || request.Operation != replication.PreReplicate || request.From != east {
+	request, needed := replication.PrecheckNeeded(west, new(family.MemberState), record)
+	if !needed || request.Operation != replication.PrecheckReplicate || request.From != east {
 		t.Errorf("got %+v (needed: %t), want a request from %s to replicate", request, needed, east)
 	}
 }

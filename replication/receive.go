@@ -187,7 +187,7 @@ func (s *session) decodeMessage(ctx context.Context, e *Envelope) (m *relay.Mess
 
 // await waits for the state machine's response to message m and converts it to wire format.
 func (s *session) await(
-	ctx context.Context, m *relay.Message, response <-chan *relay.Answer,
+	ctx context.Context, m *relay.Message, response <-chan *relay.Response,
 ) (*ResponseBody, *Sealed, error) {
 	select {
 	case a := <-response:
@@ -240,7 +240,7 @@ func (s *session) decodeRecord(ctx context.Context, e *Envelope, m *relay.Messag
 	}
 	m.Ref = keyengine.Ref{Account: b.Record.Account, KeyID: b.Record.KeyID}
 	m.Announcement = b.Announcement
-	m.Body, m.Secrets, err = s.unpack(ctx, e, b)
+	m.Body, m.Rewrapped, err = s.unpack(ctx, e, b)
 	return err
 }
 
@@ -261,7 +261,7 @@ func (s *session) decodeStatus(ctx context.Context, e *Envelope, m *relay.Messag
 		if err != nil {
 			return err
 		}
-		status.Carried, m.Secrets = received.ids(), received
+		status.Materials, m.Rewrapped = received.ids(), received
 	}
 	return nil
 }
@@ -279,7 +279,7 @@ func (s *session) decodeRecoveryQuery(e *Envelope, m *relay.Message) error {
 // encodeResponse converts the replication state machine's response to a peer's request to wire format.
 // Any key material in it is returned separately, in sealed, encrypted to the peer.
 func (s *session) encodeResponse(
-	request *relay.Message, resp *relay.Answer,
+	request *relay.Message, resp *relay.Response,
 ) (out *ResponseBody, sealed *Sealed, err error) {
 	switch resp.Code {
 	case relay.Retry: // the peer should send the request again
@@ -305,7 +305,7 @@ func (s *session) encodeResponse(
 	}
 	if r := resp.Record; r != nil { // the peer needs this Region's key record
 		out.Code, out.Record = CodeNewer, s.recordBody(r)
-		materialIDs := r.Carried
+		materialIDs := r.Materials
 		sealed, err = s.seal(request.From, &r.Record, r.Record.Version, materialIDs)
 		// Without the peer's public key, send the record alone. The peer will report the missing material.
 		if errors.Is(err, errNoKey) {

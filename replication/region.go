@@ -23,14 +23,14 @@ type Region interface {
 	// Precheck checks whether this Region would now create the replica, or accept the primary role,
 	// that p asks for. It returns nil if so, and otherwise the API error for the client. The error
 	// is DependencyTimeoutException if this node cannot decide, because it may no longer lead.
-	Precheck(ctx context.Context, p ConsentRequest) *kmsapi.Error
+	Precheck(ctx context.Context, p PrecheckRequest) *kmsapi.Error
 	// Now returns the time on the Region's adjustable clock, in Unix milliseconds.
 	Now() int64
 	// Life returns the Region's life, which starts at 1 and increases each time the Region loses part of its log.
 	Life() uint64
-	// Outlived starts recovery from log loss, because a peer has seen this Region in a later life
+	// StartRecovery starts recovery from log loss, because a peer has seen this Region in a later life
 	// than its current one. remembered is that life; the new life will be greater.
-	Outlived(ctx context.Context, remembered uint64) error
+	StartRecovery(ctx context.Context, remembered uint64) error
 }
 
 // Peer identifies another Region, as listed in cluster.json.
@@ -39,18 +39,18 @@ type Peer struct {
 	SigningKey []byte // Ed25519 public key
 }
 
-// PrecheckOperation is the API operation that a [ConsentRequest] asks another Region to approve.
+// PrecheckOperation is the API operation that a [PrecheckRequest] asks another Region to approve.
 type PrecheckOperation string
 
 // Operations that the destination Region must approve.
 const (
-	PreReplicate     PrecheckOperation = "ReplicateKey"
-	PreUpdatePrimary PrecheckOperation = "UpdatePrimaryRegion"
+	PrecheckReplicate     PrecheckOperation = "ReplicateKey"
+	PrecheckUpdatePrimary PrecheckOperation = "UpdatePrimaryRegion"
 )
 
-// ConsentRequest asks a Region whether it would create a replica, or accept the primary role, for a given client.
+// PrecheckRequest asks a Region whether it would create a replica, or accept the primary role, for a given client.
 // The primary sends it before committing the operation, so that a denial reaches the client as an API error.
-type ConsentRequest struct {
+type PrecheckRequest struct {
 	Operation PrecheckOperation `cbor:"1,keyasint"`
 	Partition string            `cbor:"2,keyasint"`
 	Account   string            `cbor:"3,keyasint"`

@@ -215,7 +215,7 @@ func TestNewLeaderFinishesReplica(t *testing.T) {
 		rec := fx.regions[east].family(ref).Shared
 		m, secrets := fx.regions[west].material(t, ref)
 		m.ID, secrets[0].ID = rec.Current, rec.Current
-		fx.do(west, keyengine.ReceiveRecord{Record: rec, Carried: []keyengine.NewMaterial{m}}, secrets...)
+		fx.do(west, keyengine.ReceiveRecord{Record: rec, Materials: []keyengine.NewMaterial{m}}, secrets...)
 		if l := fx.regions[west].family(ref); l.State != family.Creating || len(l.Held) != 1 {
 			t.Fatalf("west is %v and holds %d", l.State, len(l.Held))
 		}
@@ -236,7 +236,7 @@ func TestNewLeaderResendsStatus(t *testing.T) {
 		fx.lead(fx.regions[west])
 		fx.within(time.Second, "east knows", func() bool {
 			l := fx.regions[east].family(ref)
-			return len(l.View) == 1 && l.View[0].State == family.Disabled
+			return len(l.Statuses) == 1 && l.Statuses[0].State == family.Disabled
 		})
 	})
 }
@@ -354,20 +354,20 @@ func TestPrecheck(t *testing.T) {
 		ref := fx.create(east)
 		pre := precheckOf(ref)
 		relay := fx.regions[east].relay
-		if _, f := relay.Consent(context.Background(), west, pre); f != nil {
+		if _, f := relay.Precheck(context.Background(), west, pre); f != nil {
 			t.Errorf("refused: %v", f)
 		}
 		no := &kmsapi.Error{Code: kmsapi.LimitExceededException, Message: "too many keys"}
 		fx.regions[west].set(func(s *fakeRegion) { s.precheckErr = no })
-		if _, f := relay.Consent(context.Background(), west, pre); f == nil || *f != *no {
+		if _, f := relay.Precheck(context.Background(), west, pre); f == nil || *f != *no {
 			t.Errorf("a denied precheck returned %v", f)
 		}
 		fx.network.Partition(east, west, true)
 		begin := time.Now()
-		if _, f := relay.Consent(context.Background(), west, pre); f != nil || time.Since(begin) > time.Second {
+		if _, f := relay.Precheck(context.Background(), west, pre); f != nil || time.Since(begin) > time.Second {
 			t.Errorf("unreachable Region: got %v after %v", f, time.Since(begin))
 		}
-		if _, f := relay.Consent(context.Background(), "mars-north-1", pre); f != nil {
+		if _, f := relay.Precheck(context.Background(), "mars-north-1", pre); f != nil {
 			t.Errorf("no such Region: %v", f)
 		}
 	})
@@ -381,24 +381,24 @@ func TestPrecheckWaitsForElection(t *testing.T) {
 		pre := precheckOf(fx.create(east))
 		relay := fx.regions[east].relay
 		decide := func(err *kmsapi.Error) { fx.regions[west].set(func(s *fakeRegion) { s.precheckErr = err }) }
-		if accepted, apiErr := relay.Consent(context.Background(), west, pre); !accepted || apiErr != nil {
+		if accepted, apiErr := relay.Precheck(context.Background(), west, pre); !accepted || apiErr != nil {
 			t.Errorf("a healthy Region: %t, %v", accepted, apiErr)
 		}
 
 		decide(&kmsapi.Error{Code: kmsapi.DependencyTimeoutException})
-		if accepted, apiErr := relay.Consent(context.Background(), west, pre); accepted || apiErr != nil {
+		if accepted, apiErr := relay.Precheck(context.Background(), west, pre); accepted || apiErr != nil {
 			t.Errorf("a Region that cannot decide: %t, %v", accepted, apiErr)
 		}
 
 		denial := &kmsapi.Error{Code: kmsapi.AccessDeniedException}
 		time.AfterFunc(500*time.Millisecond, func() { decide(denial) })
-		if accepted, apiErr := relay.Consent(context.Background(), west, pre); accepted || apiErr == nil || *apiErr != *denial {
+		if accepted, apiErr := relay.Precheck(context.Background(), west, pre); accepted || apiErr == nil || *apiErr != *denial {
 			t.Errorf("a Region that decides after half a second: %t, %v", accepted, apiErr)
 		}
 
 		relay.Stop()
 		time.AfterFunc(500*time.Millisecond, func() { _ = relay.Start(100) })
-		if accepted, apiErr := relay.Consent(context.Background(), west, pre); accepted || apiErr == nil || *apiErr != *denial {
+		if accepted, apiErr := relay.Precheck(context.Background(), west, pre); accepted || apiErr == nil || *apiErr != *denial {
 			t.Errorf("a relay that starts after half a second: %t, %v", accepted, apiErr)
 		}
 	})
@@ -411,7 +411,7 @@ func TestPanicInHandlerDropsOnlyThatMessage(t *testing.T) {
 		time.Sleep(time.Second)
 		fx.regions[west].set(func(s *fakeRegion) { s.precheckPanics = true })
 		ref := fx.create(east)
-		if _, f := fx.regions[east].relay.Consent(context.Background(), west, precheckOf(ref)); f != nil {
+		if _, f := fx.regions[east].relay.Precheck(context.Background(), west, precheckOf(ref)); f != nil {
 			t.Errorf("a panic was reported as a denial: %v", f)
 		}
 		fx.replicate(east, ref, west)

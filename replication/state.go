@@ -36,22 +36,22 @@ func (s *state) Life(of string) uint64 {
 // relay.State.
 func (s *state) Levels(of string) (own, other uint32) { return s.Level(), s.PeerLevel(of) }
 
-// Refusal implements relay.State. It never declines a key record, because the authorization check
+// RejectReason implements relay.State. It never declines a key record, because the authorization check
 // may block. session.submit makes that check instead, when it proposes the record to the log.
-func (s *state) Refusal(*family.Record) (reason string, later bool) { return "", false }
+func (s *state) RejectReason(*family.Record) (reason string, later bool) { return "", false }
 
 // Now returns the time on the Region's adjustable clock, in Unix milliseconds. It implements
 // relay.State.
 func (s *state) Now() int64 { return s.now }
 
-// Dues returns when the simulated replication delays allow a key's updates to be sent. It
+// DueTimes returns when the simulated replication delays allow a key's updates to be sent. It
 // implements relay.State.
-func (s *state) Dues(ref keyengine.Ref, to string, c AckedStatus) DueTimes {
+func (s *state) DueTimes(ref keyengine.Ref, to string, c AckedStatus) DueTimes {
 	profile := s.config.Settings.Current().Lag
 	if profile.Instant() || s.config.Settings.isExempt(ref) {
 		return DueTimes{}
 	}
-	return s.schedule.Dues(&profile, s.config.Place.Region, ref, s.Family(ref), to, c, s.now)
+	return s.schedule.DueTimes(&profile, s.config.Place.Region, ref, s.Family(ref), to, c, s.now)
 }
 
 // Paused reports whether replication with a peer Region is paused. It implements relay.State.

@@ -11,12 +11,12 @@ import (
 // Stats holds a Relay's cumulative counters.
 type Stats struct {
 	Sent      uint64 // requests sent, including probes and digests
-	Answered  uint64
+	Responses uint64
 	Received  uint64 // authenticated requests served
-	Refused   uint64 // local requests that a peer rejected
+	Rejected  uint64 // local requests that a peer rejected
 	Poison    uint64 // forged or malformed messages received
 	Resealed  uint64 // received messages whose key material could not be decrypted
-	Opened    uint64 // key materials received and rewrapped
+	Rewrapped uint64 // key materials received and rewrapped
 	Digests   uint64 // anti-entropy rounds initiated
 	Differing uint64 // keys that anti-entropy found out of sync
 }
@@ -29,8 +29,8 @@ type counters struct {
 func (r *Relay) Stats() Stats {
 	c := &r.counters
 	return Stats{
-		Sent: c.sent.Load(), Answered: c.responses.Load(), Received: c.received.Load(), Refused: c.rejected.Load(),
-		Poison: c.poison.Load(), Resealed: c.resealed.Load(), Opened: c.rewrapped.Load(),
+		Sent: c.sent.Load(), Responses: c.responses.Load(), Received: c.received.Load(), Rejected: c.rejected.Load(),
+		Poison: c.poison.Load(), Resealed: c.resealed.Load(), Rewrapped: c.rewrapped.Load(),
 		Digests: c.digests.Load(), Differing: c.differing.Load(),
 	}
 }

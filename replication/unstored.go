@@ -40,7 +40,7 @@ func (s *session) stored(ref keyengine.Ref, ids []family.MaterialID) []family.Ma
 // with the material that the peer stores and has yet to send.
 func (s *session) addMaterials(c keyengine.Hear, received *messageMaterials) (keyengine.Hear, []eventlog.Secret) {
 	offered := without(c.Held, c.Missing)
-	c.Carried = received.materials
+	c.Materials = received.materials
 	c.Undelivered = without(s.unstored(c.Ref, offered), received.ids())
 	return c, received.secrets
 }

@@ -37,7 +37,7 @@ func checkAudit(ctx context.Context, c *operate.Cluster, attempts []Attempt) cli
 	}
 	for wait := 100 * time.Millisecond; ; wait *= 4 {
 		wake.Sleep(ctx, wait)
-		v := clients.Verdict{Judge: "audit", Unit: "responses"}
+		v := clients.Verdict{Checker: "audit", Unit: "responses"}
 		if err := downloadAuditLogs(ctx, c); err != nil {
 			v.Undecided = err.Error()
 			return v
@@ -167,7 +167,7 @@ func readAuditTrail(dir layout.Dir, node string, running bool, responses []Attem
 	for _, a := range responses {
 		t.responses[auditKeyOf(a)] = a
 	}
-	kept := dir.KeptAudit(layout.RegionOf(node))
+	kept := dir.RetainedAudit(layout.RegionOf(node))
 	entries, err := os.ReadDir(kept) // sorted by name, which is the node's number and a timestamp
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err

@@ -81,7 +81,7 @@ func TestAuditGapsExcuseOnlyTheirOwnTime(t *testing.T) {
 		{"1 open", "3 5", 4, 4},
 	} {
 		dir := layout.Dir(t.TempDir())
-		writeAuditLog(t, filepath.Join(dir.KeptAudit("us-east-1"), "1-20000101T000000.000Z"), test.replaced)
+		writeAuditLog(t, filepath.Join(dir.RetainedAudit("us-east-1"), "1-20000101T000000.000Z"), test.replaced)
 		writeAuditLog(t, dir.Node(node).Audit(), test.log)
 		var v clients.Verdict
 		compareAuditLogs(&v, dir, attempts, running)

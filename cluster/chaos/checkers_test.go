@@ -48,7 +48,7 @@ func TestDefaultRunIsChecked(t *testing.T) {
 			t.Error(v)
 		}
 	}
-	if c := verdicts[0].Coverage; 100*c.Judged < 95*c.Completed {
+	if c := verdicts[0].Coverage; 100*c.Checked < 95*c.Completed {
 		t.Errorf("less than 95%% are judged: %s", clients.Summary(verdicts))
 	}
 }

@@ -134,7 +134,7 @@ func (c *customizer) inspect(ctx context.Context) {
 		c.generator.Do(ctx, c.key, byAlias)
 
 		crossAccount := c.step("Encrypt", region)
-		crossAccount.Guest = true
+		crossAccount.CrossAccount = true
 		c.generator.Do(ctx, c.key, crossAccount)
 	}
 }

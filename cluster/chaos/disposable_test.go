@@ -44,7 +44,7 @@ func runInTwoRegions(
 		advanced = time.Duration(file.ClockOffsetSeconds) * time.Second
 	})
 	for _, v := range report.Verdicts {
-		if !v.OK() && v.Judge != "logs" { // that one needs on-disk state
+		if !v.OK() && v.Checker != "logs" { // that one needs on-disk state
 			t.Error(v)
 		}
 	}
@@ -180,8 +180,8 @@ func TestReplicasAreAskedToActAsPrimary(t *testing.T) {
 				moves++
 			}
 		}
-		sawEnabled := e.Operation == "DescribeKey" && e.Answer.State == "Enabled"
-		sawReplica[e.Client] = sawEnabled && e.Answer.Primary != e.Region
+		sawEnabled := e.Operation == "DescribeKey" && e.Response.State == "Enabled"
+		sawReplica[e.Client] = sawEnabled && e.Response.Primary != e.Region
 	}
 	if moves <= requests/6 {
 		t.Errorf("%d of %d requests to replicas are moves, want about a third", moves, requests)

@@ -62,12 +62,12 @@ func TestViolationShowsRetriesAndMessages(t *testing.T) {
 			t.Errorf("the SDK read the error %q, want NotFoundException", response.Code)
 		}
 
-		violation := clients.Verdict{Judge: "linearizable", Violation: "a test", Example: r.history(t).Entries}
+		violation := clients.Verdict{Checker: "linearizable", Violation: "a test", Example: r.history(t).Entries}
 		if text := violation.String(); strings.Count(text, "retried") != 1 || !strings.Contains(text, "CreateKey (retried") {
 			t.Errorf("want only CreateKey shown as retried:\n%s", text)
 		}
 		report := &Report{Attempts: r.factory.attempts.list()}
-		report.Verdicts = []clients.Verdict{{Judge: "fresh"}, violation, {Judge: "logs", Violation: "the cause"}}
+		report.Verdicts = []clients.Verdict{{Checker: "fresh"}, violation, {Checker: "logs", Violation: "the cause"}}
 		before, section, _ := strings.Cut(renderHTML(t, report), "<h2>Violation: linearizable")
 		if !strings.Contains(before, "<h2>Violation: logs") {
 			t.Error("the finding about a node is not the first")
@@ -140,7 +140,7 @@ func TestUnsettledRunNamesAKey(t *testing.T) {
 
 // adviseReplace is an auditor whose violation ends as those of `verify` do.
 func adviseReplace(context.Context, *operate.Cluster) clients.Verdict {
-	return clients.Verdict{Judge: "advisor", Violation: "a node is damaged. Next: `meridian replace us-east-1/1`"}
+	return clients.Verdict{Checker: "advisor", Violation: "a node is damaged. Next: `meridian replace us-east-1/1`"}
 }
 
 func TestOnlyLastingClusterGetsAdvice(t *testing.T) {

@@ -93,11 +93,11 @@ func (f Fault) Validate() error {
 	switch {
 	case f.At < 0 || f.At > maxAt:
 		return fmt.Errorf("start time %s must be between 0 and %s", f.At, maxAt)
-	case s.Lasts && f.For <= 0:
+	case s.Timed && f.For <= 0:
 		return fmt.Errorf("in a schedule, %s requires a duration: add one, such as --for 5s", s.Spelling())
-	case s.Lasts && f.For > maxAt:
+	case s.Timed && f.For > maxAt:
 		return fmt.Errorf("duration %s must be at most %s", f.For, maxAt)
-	case !s.Lasts && f.For != 0:
+	case !s.Timed && f.For != 0:
 		return fmt.Errorf("%s takes no duration: remove --for", s.Spelling())
 	}
 	return nil

@@ -49,7 +49,7 @@ func TestChangesCountAtOnce(t *testing.T) {
 		x.run.Schedule = slices.DeleteFunc(chaos.GenerateSchedule(a.Seed, shape, x.run.For),
 			func(f chaos.Fault) bool { return f.Kind == chaos.Clock })
 		x.extraChecker = func(ctx context.Context, c *bubbletest.Cluster) clients.Verdict {
-			v := clients.Verdict{Judge: "changes", Unit: "uses"}
+			v := clients.Verdict{Checker: "changes", Unit: "uses"}
 			var mu sync.Mutex
 			var wg sync.WaitGroup
 			for _, l := range accessChanges {

@@ -33,17 +33,17 @@ func TestRuleExcusesOnlyItsHits(t *testing.T) {
 
 	isSpared := func(e history.Entry) bool {
 		duringRules := e.Start > report.LoadBegin+int64(time.Second) && e.End < report.LoadEnd-int64(time.Second)
-		return duringRules && e.Operation == "DescribeKey" && e.Outcome == history.OK && e.Ask.Key != ""
+		return duringRules && e.Operation == "DescribeKey" && e.Outcome == history.OK && e.Request.Key != ""
 	}
 	i := slices.IndexFunc(h.Entries, isSpared)
 	if i < 0 {
 		t.Fatal("no DescribeKey succeeded during the rules")
 	}
 	for name, edit := range map[string]func(*history.Entry){
-		"a description that nobody wrote": func(e *history.Entry) { e.Answer.Description = "never written" },
+		"a description that nobody wrote": func(e *history.Entry) { e.Response.Description = "never written" },
 		"the rule's error, without a hit": func(e *history.Entry) {
 			e.Outcome, e.Code = history.Rejected, "DisabledException"
-			e.Answer = history.Response{}
+			e.Response = history.Response{}
 		},
 	} {
 		edited := *h

@@ -78,7 +78,7 @@ func TestRequestAndKeyFaults(t *testing.T) {
 			For: 5 * time.Second, Clients: 1, Pace: time.Hour, Schedule: schedule, Auditors: []chaos.Auditor{observe},
 		})
 		kmstest.OK(t, err)
-		if report.Violated() || report.Worked != len(schedule) || active() != "" {
+		if report.Violated() || report.InjectedCount != len(schedule) || active() != "" {
 			t.Errorf("%s%+v\nstill active: %s", report, report.Faults, active())
 		}
 		for _, op := range report.ByOp {

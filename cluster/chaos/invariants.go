@@ -21,7 +21,7 @@ const inspectTimeout = 10 * time.Minute
 // pass. The verdict counts decisions: the commands that a Region executed on a key. The first finding
 // becomes its Violation, and any others its Notes.
 func Invariants(ctx context.Context, c *operate.Cluster) clients.Verdict {
-	v := clients.Verdict{Judge: "invariants", Unit: "decisions"}
+	v := clients.Verdict{Checker: "invariants", Unit: "decisions"}
 	inspection := c.Client().NewInspection()
 	// Ignore read errors while following: the final pass catches up on a Region that was
 	// unreachable.

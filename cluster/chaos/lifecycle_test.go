@@ -49,7 +49,7 @@ func runLifeCycles(
 	h, err = history.Read(file)
 	kmstest.OK(t, err)
 	for _, v := range report.Verdicts {
-		if !v.OK() && v.Judge != "logs" { // that one needs on-disk state
+		if !v.OK() && v.Checker != "logs" { // that one needs on-disk state
 			t.Error(v)
 		}
 	}
@@ -75,7 +75,7 @@ func TestLifeCyclesRunThroughPartition(t *testing.T) {
 	}
 
 	hasSettings := func(e history.Entry) bool {
-		return e.Operation == "ReplicateKey" && e.Outcome == history.OK && e.Ask.Permissions != nil && e.Ask.Tags != nil
+		return e.Operation == "ReplicateKey" && e.Outcome == history.OK && e.Request.Permissions != nil && e.Request.Tags != nil
 	}
 	if !slices.ContainsFunc(h.Entries, hasSettings) {
 		t.Error("no replica has a policy and tags")
@@ -98,8 +98,8 @@ func TestReplicaDecryptsWithMaterialFromBeforeItsCreation(t *testing.T) {
 	succeeded := slices.DeleteFunc(h.Entries, func(e history.Entry) bool { return e.Outcome != history.OK })
 	replicated := map[string]bool{}
 	rotation := slices.IndexFunc(succeeded, func(e history.Entry) bool {
-		replicated[e.Ask.Key] = replicated[e.Ask.Key] || e.Operation == "ReplicateKey"
-		return e.Operation == "RotateKeyOnDemand" && !replicated[e.Ask.Key]
+		replicated[e.Request.Key] = replicated[e.Request.Key] || e.Operation == "ReplicateKey"
+		return e.Operation == "RotateKeyOnDemand" && !replicated[e.Request.Key]
 	})
 	if rotation < 0 {
 		t.Fatal("no key was rotated")
@@ -107,11 +107,11 @@ func TestReplicaDecryptsWithMaterialFromBeforeItsCreation(t *testing.T) {
 
 	var operations []string
 	for _, e := range succeeded {
-		if e.Client != succeeded[rotation].Client || e.Ask.Key != succeeded[rotation].Ask.Key {
+		if e.Client != succeeded[rotation].Client || e.Request.Key != succeeded[rotation].Request.Key {
 			continue
 		}
 		operations = append(operations, e.Operation)
-		decryptsAtReplica := func(d history.Entry) bool { return d.Region != e.Region && d.Ask.Blob == e.Answer.Blob }
+		decryptsAtReplica := func(d history.Entry) bool { return d.Region != e.Region && d.Request.Blob == e.Response.Blob }
 		if e.Operation == "Encrypt" && !slices.ContainsFunc(succeeded, decryptsAtReplica) {
 			t.Errorf("the replica did not decrypt the result of %v", e)
 		}
@@ -133,7 +133,7 @@ func TestLifeCyclesObeyPace(t *testing.T) {
 			t.Errorf("%s sent %d requests, want at least 3", client, len(requests))
 		}
 		for i := 1; i < len(requests); i++ {
-			beginsTransition := func(e history.Entry) bool { return e.Ask.ToRegion != "" }
+			beginsTransition := func(e history.Entry) bool { return e.Request.ToRegion != "" }
 			if slices.ContainsFunc(requests[max(i-2, 0):i], beginsTransition) { // a follow-up in either Region
 				continue
 			}

@@ -42,7 +42,7 @@ func TestLinearizable(t *testing.T) {
 	}
 	s.run(t)
 	x := oneRegion(t, 1)
-	x.run.For, x.run.Plant = time.Second, true
+	x.run.For, x.run.FakeLostWrite = time.Second, true
 	if v := x.play(t).Verdicts[0]; v.Violation == "" || !strings.Contains(v.String(), "a write that is lost") {
 		t.Errorf("the checker missed the lost write: %v", v)
 	}

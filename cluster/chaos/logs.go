@@ -24,7 +24,7 @@ const recordTimeout = 5 * time.Second
 
 // verifyLogs runs the checker "logs", which is `meridian verify`. It has no timeout.
 func (r *run) verifyLogs(ctx context.Context) clients.Verdict {
-	v := clients.Verdict{Judge: "logs", Unit: "records"}
+	v := clients.Verdict{Checker: "logs", Unit: "records"}
 	c, err := operate.Open(string(r.c.Dir), r.c.Program, r.Note)
 	if err != nil {
 		v.Undecided = err.Error()

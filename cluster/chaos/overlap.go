@@ -129,7 +129,7 @@ func markUnmet(applied []Applied) {
 // checkSchedule returns the verdict "schedule", which names each fault that did not run, and the incomplete
 // clock advances. It is undecided unless each fault of written, which may be nil, has run as written.
 func checkSchedule(applied []Applied, missed []Missed, written Schedule) clients.Verdict {
-	v := clients.Verdict{Judge: "schedule", Unit: "faults"}
+	v := clients.Verdict{Checker: "schedule", Unit: "faults"}
 	required := written != nil
 	if required {
 		markUnmet(applied)
@@ -142,8 +142,8 @@ func checkSchedule(applied []Applied, missed []Missed, written Schedule) clients
 		case a.Error != "":
 			note("failed", a.Error)
 			continue
-		case a.Idle != "":
-			note("did not run", a.Idle)
+		case a.NoTargetReason != "":
+			note("did not run", a.NoTargetReason)
 			continue
 		case required && a.TimingNote != "":
 			note("not as written", a.TimingNote)

@@ -81,7 +81,7 @@ func (inj *injector) atPrimaries(concurrency int, send keyRequest) error {
 		}
 		err := b.sendToLeaders(ctx, keys, silent)
 		if err == nil && !b.accepted.Load() {
-			inj.result.Idle = "no multi-Region key accepted the request"
+			inj.result.NoTargetReason = "no multi-Region key accepted the request"
 		}
 		return err
 	})

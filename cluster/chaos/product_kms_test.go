@@ -151,7 +151,7 @@ func (w *fixture) call(account, region, operation string, input map[string]any, 
 	x := &exchange{account: account, region: region, operation: operation, start: time.Now()}
 	record := history.Exchange{
 		Client: id, Account: account, Region: region, Operation: operation,
-		Start: w.recorder.Now(), Request: r.Header, Body: body, DefaultLevel: w.mode.level,
+		Start: w.recorder.Now(), RequestHeader: r.Header, RequestBody: body, DefaultLevel: w.mode.level,
 	}
 	resp, err := w.server.HTTP.Do(r)
 	if err == nil {
@@ -163,7 +163,7 @@ func (w *fixture) call(account, region, operation string, input map[string]any, 
 		x.stale = resp.Header.Get(stale.PositionHeader) != ""
 		_ = json.Unmarshal(x.body, &x.output) // an error without a code is reported later
 		x.code = x.text("__type")
-		record.Header = resp.Header
+		record.ResponseHeader = resp.Header
 	}
 	x.took = time.Since(x.start)
 	x.timedOut = ctx.Err() != nil
@@ -171,7 +171,7 @@ func (w *fixture) call(account, region, operation string, input map[string]any, 
 	w.logf("%v", x)
 
 	record.Status = x.status
-	record.Answer = x.body
+	record.ResponseBody = x.body
 	record.Injected = string(x.injected())
 	w.recorder.Observe(record)
 	w.stats.count("KMS requests")

@@ -212,7 +212,7 @@ type roundInfo struct {
 }
 
 func (w *fixture) start() {
-	o := bubbletest.Options{Folder: w.dir}
+	o := bubbletest.Options{DataDir: w.dir}
 	if w.mode.up {
 		o.Options = operate.Options{Regions: w.mode.regions, Nodes: w.mode.nodes, Consistency: w.mode.level}
 		o.StaleReads.Allow = true

@@ -86,7 +86,7 @@ func TestWritesAreReadBackAtEveryNode(t *testing.T) {
 		}
 		finders := map[string]bool{}
 		for _, read := range entriesOf(h, "finder ") {
-			if read.Ask.Key == creation.Answer.Key && time.Duration(read.Start-creation.End) < time.Microsecond {
+			if read.Request.Key == creation.Response.Key && time.Duration(read.Start-creation.End) < time.Microsecond {
 				finders[read.Client] = true
 			}
 		}
@@ -97,7 +97,7 @@ func TestWritesAreReadBackAtEveryNode(t *testing.T) {
 
 	kinds := map[string]bool{}
 	for _, read := range reads {
-		if read.Ask.Alias != "" {
+		if read.Request.Alias != "" {
 			read.Operation += " by alias"
 		}
 		kinds[read.Operation] = true

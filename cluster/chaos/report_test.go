@@ -19,7 +19,7 @@ func sampleRun() (*history.History, *Report) {
 	h := &history.History{}
 	call := func(op string, at int64, request history.Request, response history.Response) {
 		h.Entries = append(h.Entries, history.Entry{
-			Client: "c1", Region: "us-east-1", Level: "strong", Operation: op, Start: at * 1e9, End: at*1e9 + 1e7, Outcome: history.OK, Ask: request, Answer: response,
+			Client: "c1", Region: "us-east-1", Level: "strong", Operation: op, Start: at * 1e9, End: at*1e9 + 1e7, Outcome: history.OK, Request: request, Response: response,
 		})
 	}
 	kill := history.ScheduledFault{Text: "kill us-east-1/leader for 2s", Kind: "kill", Nodes: []string{"us-east-1/2"}}
@@ -84,8 +84,8 @@ func TestFailedFaultsAreNotCounted(t *testing.T) {
 func TestReport(t *testing.T) {
 	h, r := sampleRun()
 	r.check(h, clients.Options{})
-	if r.Word() != "ok" {
-		t.Errorf("verdict = %q, want ok", r.Word())
+	if r.Result() != "ok" {
+		t.Errorf("verdict = %q, want ok", r.Result())
 	}
 	if r.Calls != 3 {
 		t.Errorf("Calls = %v, want 3", r.Calls)
@@ -116,16 +116,16 @@ func TestDecryptLoopViolationHasItsRequests(t *testing.T) {
 	decrypt := func(line int, at int64) history.Entry {
 		return history.Entry{
 			Line: line, Client: "loop us-east-1", Region: "us-east-1", Operation: "Decrypt", Start: at + 1, End: at + 2,
-			Outcome: history.Rejected, Code: "KMSInternalException", Ask: history.Request{Blob: "b"},
+			Outcome: history.Rejected, Code: "KMSInternalException", Request: history.Request{Blob: "b"},
 		}
 	}
 	encrypt := history.Entry{
 		Line: 5, Client: "c2", Region: "us-east-1", Operation: "Encrypt", Start: 3e9, End: 4e9,
-		Outcome: history.OK, Ask: history.Request{Key: "k1"}, Answer: history.Response{Key: "k1", Blob: "b"},
+		Outcome: history.OK, Request: history.Request{Key: "k1"}, Response: history.Response{Key: "k1", Blob: "b"},
 	}
 	h.Entries = append(h.Entries, encrypt, decrypt(6, 21e9), decrypt(7, 22e9), decrypt(8, 23e9))
 	r.Loops[0].Failures = []LoopFailure{{Start: 21e9, Excused: true}, {Start: 22e9}, {Start: 23e9}}
-	r.Verdicts = []clients.Verdict{{Judge: "decrypt loop", Violation: "Decrypt failed"}}
+	r.Verdicts = []clients.Verdict{{Checker: "decrypt loop", Violation: "Decrypt failed"}}
 	r.addLoopExample(h)
 
 	var lines []int
@@ -159,7 +159,7 @@ func TestReportShowsLostWrite(t *testing.T) {
 	h, r := sampleRun()
 	lost := history.Entry{
 		Client: "c2", Region: "us-east-1", Operation: "UpdateKeyDescription", Start: 5e9, End: 6e9, Outcome: history.OK,
-		Ask: history.Request{Key: "k1", Description: "two"},
+		Request: history.Request{Key: "k1", Description: "two"},
 	}
 	last := len(h.Entries) - 1
 	h.Entries = append(h.Entries[:last:last], lost, h.Entries[last])
@@ -217,11 +217,11 @@ func TestEmptyReportRenders(t *testing.T) {
 }
 
 func TestTextHasNotesOnlyOfFailures(t *testing.T) {
-	coverage := &clients.Coverage{Completed: 2, Judged: 1, Skipped: []clients.SkipCount{{Reason: "a reason", Requests: 1}}}
+	coverage := &clients.Coverage{Completed: 2, Checked: 1, Skipped: []clients.SkipCount{{Reason: "a reason", Requests: 1}}}
 	r := &Report{Verdicts: []clients.Verdict{
-		{Judge: "linearizable", Checked: 1, Notes: []string{"a statistic"}, Coverage: coverage},
-		{Judge: "schedule", Checked: 1, Notes: []string{"a skipped fault"}},
-		{Judge: "exits", Violation: "a crash", Notes: []string{"the node's log"}},
+		{Checker: "linearizable", Checked: 1, Notes: []string{"a statistic"}, Coverage: coverage},
+		{Checker: "schedule", Checked: 1, Notes: []string{"a skipped fault"}},
+		{Checker: "exits", Violation: "a crash", Notes: []string{"the node's log"}},
 	}}
 	text := r.String()
 	shown := map[string]bool{

@@ -118,7 +118,7 @@ func parseSchedule(text string) (s Schedule, lines []int, err error) {
 
 // parseFault parses and validates the words of one line: a start time and a fault.
 func parseFault(words []string) (Fault, error) {
-	if len(words) < 2 || faultspec.Begins(words[0]) {
+	if len(words) < 2 || faultspec.IsFirstWord(words[0]) {
 		return Fault{}, fmt.Errorf("invalid line %.100q: expected a start time, a fault and its targets, "+
 			"such as: 1s kill us-east-1/2 --for 5s", strings.Join(words, " "))
 	}

@@ -198,7 +198,7 @@ func (s *shreddingChecker) openRings(r *regionShredding, materials []destroyedMa
 func (s *shreddingChecker) verdict(ctx context.Context) clients.Verdict {
 	ctx, cancel := context.WithTimeout(ctx, inspectTimeout)
 	defer cancel()
-	v := clients.Verdict{Judge: "shredding", Unit: "materials"}
+	v := clients.Verdict{Checker: "shredding", Unit: "materials"}
 	for _, r := range s.regions {
 		nodes := s.nodesOf(r)
 		var failures []error

@@ -42,7 +42,7 @@ func deleteMaterial(
 		})
 		kmstest.OK(t, err)
 		for _, v := range report.Verdicts {
-			verdicts[v.Judge] = v
+			verdicts[v.Checker] = v
 		}
 	})
 	return verdicts

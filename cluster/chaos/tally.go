@@ -12,7 +12,7 @@ import (
 	"github.com/meridian-kms/meridian/internal/escape"
 )
 
-// The verdicts of a search, as [Report.Word] spells those of a run.
+// The verdicts of a search, as [Report.Result] spells those of a run.
 const (
 	verdictOK        = "ok"
 	verdictUndecided = "undecided"

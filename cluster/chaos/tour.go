@@ -224,7 +224,7 @@ func (t *tourClient) sendAll(ctx context.Context, operations []*kmsapi.Operation
 			}
 			t.supply(ctx, op.Name)
 			step := t.step(op.Name)
-			step.Guest = crossAccount
+			step.CrossAccount = crossAccount
 			step.Variant = variant
 			t.do(ctx, step)
 		}
@@ -239,7 +239,7 @@ func (t *tourClient) sendAll(ctx context.Context, operations []*kmsapi.Operation
 func (t *tourClient) reEncryptAcross(ctx context.Context) {
 	for _, other := range t.others {
 		from, to := t.step("ReEncrypt"), t.step("ReEncrypt")
-		from.Guest = other.Account != t.key.Account
+		from.CrossAccount = other.Account != t.key.Account
 		from.To = other
 		to.To = t.key
 		t.generator.Do(ctx, t.key, from)
@@ -333,7 +333,7 @@ func (t *tourClient) readEverywhere(ctx context.Context) {
 		for _, operation := range []string{"GetKeyRotationStatus", "ListKeyRotations", "Decrypt"} {
 			t.generator.Do(ctx, t.key, requestgen.Step{Operation: operation, Region: region})
 		}
-		t.generator.Do(ctx, t.key, requestgen.Step{Operation: "DescribeKey", Region: region, Guest: true})
+		t.generator.Do(ctx, t.key, requestgen.Step{Operation: "DescribeKey", Region: region, CrossAccount: true})
 	}
 }
 
@@ -343,8 +343,8 @@ func (r *Report) FoundByTour() bool {
 	isTourists := func(e history.Entry) bool { return strings.HasPrefix(e.Client, tourClientPrefix) }
 	if r.history != nil {
 		for _, e := range r.history.Entries {
-			if isTourists(e) && e.Operation == "CreateKey" && e.Answer.Key != "" {
-				keys = append(keys, e.Answer.Key)
+			if isTourists(e) && e.Operation == "CreateKey" && e.Response.Key != "" {
+				keys = append(keys, e.Response.Key)
 			}
 		}
 	}

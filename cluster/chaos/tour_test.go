@@ -61,15 +61,15 @@ func meetingsOf(h *history.History) (met map[meeting]bool, crossAccount map[stri
 			continue
 		}
 		if e.Operation == "CreateKey" {
-			owners[e.Answer.Key] = e.Account
+			owners[e.Response.Key] = e.Account
 		}
-		if e.Answer.Blob != "" {
-			keyOf[e.Answer.Blob] = e.Answer.Key
+		if e.Response.Blob != "" {
+			keyOf[e.Response.Blob] = e.Response.Key
 		}
-		at := place{cmp.Or(e.Ask.Key, e.Ask.Target, keyOf[e.Ask.Blob]), e.Region}
+		at := place{cmp.Or(e.Request.Key, e.Request.Target, keyOf[e.Request.Blob]), e.Region}
 		if e.Operation == "DescribeKey" && e.Outcome == history.OK {
-			role := map[string]string{"": "single-Region key", e.Region: "primary"}[e.Answer.Primary]
-			state := strings.Replace(e.Answer.State, "Replica", "", 1)
+			role := map[string]string{"": "single-Region key", e.Region: "primary"}[e.Response.Primary]
+			state := strings.Replace(e.Response.State, "Replica", "", 1)
 			latest[at] = meeting{role: cmp.Or(role, "replica"), state: state}
 		}
 		if e.Account != owners[at.key] {

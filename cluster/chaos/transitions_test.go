@@ -60,11 +60,11 @@ func TestWritesMeetEachTransition(t *testing.T) {
 		met := map[string]bool{}
 		begun := map[string]history.Entry{} // by key
 		for _, e := range h.Entries {
-			first, isFollowUp := begun[e.Ask.Key]
+			first, isFollowUp := begun[e.Request.Key]
 			switch {
 			case e.Client == "maker":
 			case !isFollowUp:
-				begun[e.Ask.Key] = e
+				begun[e.Request.Key] = e
 			case isWrite(e.Operation) && time.Duration(e.Start-first.End) < time.Millisecond:
 				met[fmt.Sprint(first.Operation, " in ", e.Region)] = true
 				met["repeated"] = met["repeated"] || (e.Operation == first.Operation && e.Region == first.Region)

@@ -35,7 +35,7 @@ func oneRegion(t *testing.T, seed uint64) trial {
 		cluster: bubbletest.Options{
 			Options:   operate.Options{Regions: []string{"us-east-1"}, Nodes: 3},
 			Crashable: true,
-			Rough:     bubbletest.NewRough(seed),
+			Crasher:   bubbletest.NewCrasher(seed),
 			Change:    delayApplies,
 		},
 		run: chaos.Options{
@@ -84,16 +84,16 @@ func (x trial) check(t *testing.T, stats *counters) *violation {
 	report := x.play(t)
 	stats.add("virtual seconds", int(time.Duration(report.End).Seconds()))
 	stats.add("calls", report.Calls)
-	stats.add("faults", report.Worked)
-	stats.add("kills", x.cluster.Rough.Kills)
+	stats.add("faults", report.InjectedCount)
+	stats.add("kills", x.cluster.Crasher.Kills)
 	for _, v := range report.Verdicts {
-		if v.Judge == "linearizable" {
+		if v.Checker == "linearizable" {
 			stats.add(linearizableCalls, v.Checked)
 		}
-		if v.Judge == "schedule" { // a trial's faults are generated, even if it passes them as a schedule
+		if v.Checker == "schedule" { // a trial's faults are generated, even if it passes them as a schedule
 			continue
 		}
-		if !v.OK() && v.Judge != "logs" { // that one needs on-disk state; play verifies the in-memory state
+		if !v.OK() && v.Checker != "logs" { // that one needs on-disk state; play verifies the in-memory state
 			return &violation{property: checkers, text: v.String()}
 		}
 	}

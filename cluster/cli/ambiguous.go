@@ -117,14 +117,14 @@ func (a *app) noteOtherServer(ctx context.Context, dir string, file *layout.Clus
 // serves reports whether a remote target is the cluster in dir, and not one with a copy of that directory.
 func (t target) serves(dir string, file *layout.Cluster) bool {
 	canonical, _ := client.CanonicalDir(dir)
-	isCopy := t.hasLocalDir() && !sameFile(t.overview.Folder, string(canonical))
+	isCopy := t.hasLocalDir() && !sameFile(t.overview.Dir, string(canonical))
 	return t.overview.ClusterID == file.ID && !isCopy
 }
 
 // flagFor returns the flag that selects a remote target for the running command.
 func (a *app) flagFor(t target) string {
 	if !a.traitsOf(a.command).overHTTP && t.hasLocalDir() {
-		return "--data " + shellquote.Join(t.overview.Folder)
+		return "--data " + shellquote.Join(t.overview.Dir)
 	}
 	return "--endpoint " + shellquote.Join(t.remote.URL)
 }

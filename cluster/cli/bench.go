@@ -59,8 +59,8 @@ The benchmark creates keys in each cluster, in accounts of its own: 777788880000
   meridian bench --beside flood,rsa --operation Encrypt`,
 		Args: exactly(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			kindName := func(k bench.Kind) string { return k.Name }
-			kinds, err := selectByName("--operation", o.calls, bench.Kinds(), kindName)
+			kindName := func(k bench.Workload) string { return k.Name }
+			kinds, err := selectByName("--operation", o.calls, bench.Workloads(), kindName)
 			if err != nil {
 				return err
 			}
@@ -87,12 +87,12 @@ The benchmark creates keys in each cluster, in accounts of its own: 777788880000
 	f.StringVar(&o.report, "report", "", "write an HTML report with tables and charts to this file")
 	f.IntVar(&o.Connections, "clients", 64, "number of concurrent clients")
 	f.IntVar(&o.Rounds, "rounds", 5, "number of measurement rounds per server")
-	f.DurationVar(&o.Turn, "turn", 2*time.Second, "duration of each round, per server")
+	f.DurationVar(&o.RoundTime, "turn", 2*time.Second, "duration of each round, per server")
 	return cmd
 }
 
 func kindNames() (names []string) {
-	for _, k := range bench.Kinds() {
+	for _, k := range bench.Workloads() {
 		names = append(names, k.Name)
 	}
 	return names
@@ -177,7 +177,7 @@ func (a *app) benchTargets(
 }
 
 // runBench benchmarks each kind of request on all servers and prints the results.
-func (a *app) runBench(ctx context.Context, o *benchFlags, kinds []bench.Kind, servers []bench.Server) error {
+func (a *app) runBench(ctx context.Context, o *benchFlags, kinds []bench.Workload, servers []bench.Server) error {
 	var all []bench.Result
 	var text strings.Builder
 	for _, kind := range kinds {
@@ -208,7 +208,7 @@ func withBackgroundLoads(server bench.Server, loads []string) ([]bench.Server, e
 	for _, name := range names {
 		loaded := server
 		loaded.Name = "beside " + name
-		loaded.Beside = bench.BackgroundLoads()[name]
+		loaded.Background = bench.BackgroundLoads()[name]
 		servers = append(servers, loaded)
 	}
 	return servers, nil

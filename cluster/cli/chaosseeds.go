@@ -147,7 +147,7 @@ func (s *seedSearch) add(report *chaos.Report, err error) (outcome string) {
 	}
 	s.Seeds++
 	s.Calls += report.Calls
-	s.Faults += report.Worked
+	s.Faults += report.InjectedCount
 
 	if problem := problemOf(report, nil); problem != "" {
 		s.Problems[seed] = problem
@@ -156,7 +156,7 @@ func (s *seedSearch) add(report *chaos.Report, err error) (outcome string) {
 	if report.Violated() {
 		s.violation = cmp.Or(s.violation, report)
 	}
-	return report.Word()
+	return report.Result()
 }
 
 // problemOf returns why a run did not pass, or "" if it did. The run has a report, or else an error.
@@ -166,12 +166,12 @@ func problemOf(r *chaos.Report, err error) string {
 	}
 	for _, v := range r.Verdicts {
 		if v.Violation != "" {
-			return v.Judge + ": " + v.Violation
+			return v.Checker + ": " + v.Violation
 		}
 	}
 	for _, v := range r.Verdicts {
 		if v.Undecided != "" {
-			return v.Judge + " is undecided: " + v.Undecided
+			return v.Checker + " is undecided: " + v.Undecided
 		}
 	}
 	return ""

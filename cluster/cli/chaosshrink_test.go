@@ -23,7 +23,7 @@ func TestShrinkOnRealProcesses(t *testing.T) {
 	schedule, err := chaos.ParseSchedule("1s rotate\n2s isolate a/follower for 1s\n2s kill a/leader for 1s\n9s roll a")
 	kmstest.OK(t, err)
 	failure := &chaos.Report{Seed: 7, Shape: chaos.Shape{Nodes: 5}}
-	failure.Verdicts = []clients.Verdict{{Judge: "fresh", Violation: "stale", Example: []history.Entry{{End: 3e9}}}, {Judge: "logs"}}
+	failure.Verdicts = []clients.Verdict{{Checker: "fresh", Violation: "stale", Example: []history.Entry{{End: 3e9}}}, {Checker: "logs"}}
 	for _, f := range schedule {
 		failure.Faults = append(failure.Faults, chaos.Applied{Fault: f, Begin: int64(f.At)})
 	}
@@ -71,7 +71,7 @@ func TestShrinkOnRealProcesses(t *testing.T) {
 					return strings.Count(o.Schedule.String(), string(k)) < tc.rounds
 				}
 				if o.tempCluster.Nodes < tc.nodes || slices.ContainsFunc(tc.kinds, isAbsent) {
-					return &chaos.Report{Verdicts: []clients.Verdict{{Judge: "logs", Violation: "another"}}}, kept, nil
+					return &chaos.Report{Verdicts: []clients.Verdict{{Checker: "logs", Violation: "another"}}}, kept, nil
 				}
 				smallest = dir
 				return failure, kept, nil

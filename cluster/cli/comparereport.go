@@ -12,13 +12,13 @@ import (
 
 // comparisonLabels names each verdict in the HTML report. The note defines it.
 var comparisonLabels = map[compare.Verdict]report.Cell{
-	compare.AsAWS: {Text: "Matches AWS", Status: report.Pass, Note: "Every response was as claimed"},
-	compare.OtherWords: {
+	compare.MatchesAWS: {Text: "Matches AWS", Status: report.Pass, Note: "Every response was as claimed"},
+	compare.MessageDiffers: {
 		Text: "Different message", Status: report.Warn, Note: "The error code matches, but its message does not",
 	},
-	compare.Otherwise: {Text: "Different behavior", Status: report.Fail, Note: "A response or error code differs"},
-	compare.NotThere:  {Text: "Not implemented", Status: report.Fail, Note: "The endpoint lacks the operation"},
-	compare.NotAsked:  {Text: "Skipped", Note: "Setup failed or access was denied"},
+	compare.Differs:       {Text: "Different behavior", Status: report.Fail, Note: "A response or error code differs"},
+	compare.Unimplemented: {Text: "Not implemented", Status: report.Fail, Note: "The endpoint lacks the operation"},
+	compare.Skipped:       {Text: "Skipped", Note: "Setup failed or access was denied"},
 }
 
 // comparisonPage builds the HTML report of `meridian compare`. Its verdict is red if and only if
@@ -81,9 +81,9 @@ func addResultSection(p *report.Page, title string, results []compare.Result, kn
 		facts := report.Facts{
 			{Name: "Claim", Value: result.ID},
 			{Name: "Source", Value: result.Source.String()},
-			{Name: "Request", Value: result.Call},
-			{Name: "AWS", Value: result.AWS},
-			{Name: "This endpoint", Value: result.Here},
+			{Name: "Request", Value: result.Request},
+			{Name: "AWS", Value: result.Expected},
+			{Name: "This endpoint", Value: result.Actual},
 			{Name: "Known reason", Value: known[result.ID].Reason},
 		}
 		blocks = append(blocks, report.Details{

@@ -52,7 +52,7 @@ func (a *app) consoleURL(ctx context.Context) (string, error) {
 		err := anonymous.Do(ctx, http.MethodGet, "/summary", nil, nil)
 		if e, ok := errors.AsType[*controlapi.Error](err); ok && e.Status == http.StatusUnauthorized {
 			a.note("the console asks for an access code: run `meridian console --data %s` on the server's machine "+
-				"to print it", shellquote.Join(t.overview.Folder))
+				"to print it", shellquote.Join(t.overview.Dir))
 		}
 		return t.remote.URL + consolePath, nil
 	}

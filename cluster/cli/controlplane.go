@@ -23,7 +23,7 @@ func (a *app) controlPlane(ctx context.Context) (*controlapi.Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	if c.Program.Keeper != nil {
+	if c.Program.Runner != nil {
 		api, err := a.controlAPI(ctx)
 		if !errors.Is(err, errNoGateway) && !errors.Is(err, errGatewayUnreachable) {
 			return api, err

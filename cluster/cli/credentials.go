@@ -36,7 +36,7 @@ func configureEndpoint(ctx context.Context, e endpoint.Endpoint, profile string)
 // to AWS, or anywhere if the user named a profile. Other endpoints get a development key: the
 // account ID in AWS_ACCESS_KEY_ID, or nil for the default key "test".
 func credentials(ctx context.Context, e endpoint.Endpoint, profile string) (aws.CredentialsProvider, error) {
-	if e.OfAWS() == "" && profile == "" {
+	if e.AWSRegion() == "" && profile == "" {
 		if number := os.Getenv("AWS_ACCESS_KEY_ID"); arn.ValidAccount(number) {
 			retrieve := func(context.Context) (aws.Credentials, error) { return endpoint.DevelopmentKey(number), nil }
 			return aws.CredentialsProviderFunc(retrieve), nil

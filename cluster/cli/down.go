@@ -136,5 +136,5 @@ func checkNotInContainer(dir string) error {
 func isOwnServer(dir string, selected bool) bool {
 	supervisor := process.Supervisor(layout.Dir(dir))
 	server, _ := supervisor.Find()
-	return server.Shared && (selected || supervisor.StartedIn("."))
+	return server.WholeCluster && (selected || supervisor.StartedIn("."))
 }

@@ -177,7 +177,7 @@ func (a *app) startDropIn(ctx context.Context, o *serveFlags) (*dropin.Stages, e
 		stages.ListForwarded(a.env("SERVICES"))
 	}
 	o.DropIn = new(true)
-	o.Gateway.Also = dropin.Routes(stages, buildVersion(), controlapi.ResetPath)
+	o.Gateway.ExtraRoutes = dropin.Routes(stages, buildVersion(), controlapi.ResetPath)
 	o.Gateway.UnsignedRegion = cmp.Or(o.emulator.Region, operate.DefaultRegions()[0])
 
 	// Nothing listens yet, but without an endpoint a script's requests would go to AWS.

@@ -101,8 +101,8 @@ func (a *app) warnIfDevKeyRejected(c *operate.Cluster) {
 	switch {
 	case err != nil:
 		a.note("%v", err)
-	case !keys.Work:
+	case !keys.Enabled:
 		a.note("the cluster rejects the access key %s: %s. Replace it with a valid access key",
-			view.DevAccessKey, keys.Why)
+			view.DevAccessKey, keys.Reason)
 	}
 }

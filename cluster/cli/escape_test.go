@@ -158,14 +158,14 @@ func TestUserTextStaysText(t *testing.T) {
 	})
 	t.Run("chaos and bench reports", func(t *testing.T) {
 		var page strings.Builder
-		report := chaos.Report{Verdicts: []clients.Verdict{{Judge: "sessions", Notes: []string{"Z9\x1b\u202e<img>"}}}}
+		report := chaos.Report{Verdicts: []clients.Verdict{{Checker: "sessions", Notes: []string{"Z9\x1b\u202e<img>"}}}}
 		if err := report.WriteHTML(&page); err != nil {
 			t.Fatal(err)
 		}
 		checkInert(t, "chaos", page.String(), `Z9\u001b\u202e&lt;img&gt;`)
 
 		page.Reset()
-		score := bench.Score{Server: "Z9\x1b\u202e<img>", Turns: []bench.Turn{{Curve: []bench.Point{{}}}}}
+		score := bench.Score{Server: "Z9\x1b\u202e<img>", Rounds: []bench.Round{{Curve: []bench.Quantile{{}}}}}
 		if err := bench.WritePage(&page, []bench.Result{{Scores: []bench.Score{score}}}); err != nil {
 			t.Fatal(err)
 		}

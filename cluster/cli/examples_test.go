@@ -32,7 +32,7 @@ func TestScenarioCommandsAreValid(t *testing.T) {
 	for _, s := range library {
 		for _, part := range s.Parts() {
 			for _, command := range part.Commands {
-				for line := range strings.SplitSeq(command.Typed, "\n") {
+				for line := range strings.SplitSeq(command.Shell, "\n") {
 					if words := strings.Fields(line); len(words) > 0 && words[0] == "meridian" {
 						tried++
 						if err := validateCommandLine(words[1:]); err != nil {

@@ -142,7 +142,7 @@ func (a *app) explainedText(x controlapi.ExplainedRequest) string {
 
 // explainFlags holds the flags of `meridian explain`.
 type explainFlags struct {
-	query      adminapi.Question // the fields that flags set directly; see explainQuery
+	query      adminapi.AuthQuery // the fields that flags set directly; see explainQuery
 	region     string
 	asOf       string
 	policyFile string
@@ -187,7 +187,7 @@ func (a *app) runExplain(ctx context.Context, o *explainFlags) error {
 }
 
 // explainQuery returns o.query with the policy, the point in history and the context that the flags give.
-func (a *app) explainQuery(ctx context.Context, o *explainFlags) (adminapi.Question, error) {
+func (a *app) explainQuery(ctx context.Context, o *explainFlags) (adminapi.AuthQuery, error) {
 	q := o.query
 	if o.policyFile != "" {
 		text, err := textfile.ReadFile(os.Open, o.policyFile, policy.MaxIAMBytes)

@@ -135,19 +135,19 @@ func checkInSchedule(t *testing.T, example string, cmd *cobra.Command) {
 
 // observedBackend records the last faults that a scenario has injected.
 type observedBackend struct {
-	world.World
+	world.Backend
 	fault world.Fault
 	act   []string
 }
 
 func (w *observedBackend) Fault(ctx context.Context, f world.Fault) error {
 	w.fault = f
-	return w.World.Fault(ctx, f)
+	return w.Backend.Fault(ctx, f)
 }
 
 func (w *observedBackend) Act(ctx context.Context, act world.Act, targets ...string) error {
 	w.act = append([]string{string(act)}, targets...)
-	return w.World.Act(ctx, act, targets...)
+	return w.Backend.Act(ctx, act, targets...)
 }
 
 func checkInScenario(t *testing.T, example string, cmd *cobra.Command) {
@@ -161,7 +161,7 @@ func checkInScenario(t *testing.T, example string, cmd *cobra.Command) {
 		t.Fatal(err)
 	}
 	defer backend.Close()
-	w := &observedBackend{World: backend}
+	w := &observedBackend{Backend: backend}
 	if report := scenario.Run(t.Context(), s, w, io.Discard, scenario.Options{}); report.Verdict != scenario.Passed {
 		t.Fatal(report.Reason)
 	}

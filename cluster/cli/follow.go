@@ -148,7 +148,7 @@ func (a *app) reopenLogs(ctx context.Context, s *logSource) error {
 		}
 		a.target.Store(&t)
 		if t.hasLocalDir() {
-			a.target.Store(&target{dir: t.overview.Folder})
+			a.target.Store(&target{dir: t.overview.Dir})
 		}
 	}
 	in, err := a.inspector(ctx)

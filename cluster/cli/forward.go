@@ -162,9 +162,9 @@ func (f *forwarding) CheckDevelopmentKeys() error {
 	if err != nil {
 		return err
 	}
-	if !keys.Work {
+	if !keys.Enabled {
 		return fmt.Errorf("--forward-to does not authenticate requests, so it requires the development access key, "+
-			"which is disabled: %s", keys.Why)
+			"which is disabled: %s", keys.Reason)
 	}
 	f.checked = info
 	return nil

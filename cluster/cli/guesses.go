@@ -68,7 +68,7 @@ func adviceForFlag(cmd *cobra.Command, flag string) string {
 		return "; to use the running cluster, pass --world cluster"
 	case name == "chaos" && flag == "world":
 		return "; to choose the cluster, pass --running or --simulate"
-	case flag == "for" && faultspec.Lookup(name).Lasts && name != "throttle": // that command sets quotas
+	case flag == "for" && faultspec.Lookup(name).Timed && name != "throttle": // that command sets quotas
 		return "; " + name + " takes it only in a chaos schedule"
 	}
 	similar := map[string]string{"serve": "up", "up": "serve", "sim": "chaos"}[commandName(cmd)]

@@ -47,8 +47,8 @@ func (a *app) open() (*operate.Cluster, error) {
 	if err != nil {
 		return nil, err
 	}
-	if p, _ := process.Supervisor(c.Dir).Find(); p.Shared {
-		c.Program.Keeper = console.NodeRunner(c.Client())
+	if p, _ := process.Supervisor(c.Dir).Find(); p.WholeCluster {
+		c.Program.Runner = console.NodeRunner(c.Client())
 	}
 	return c, nil
 }

@@ -78,6 +78,6 @@ func reportOwnServer(ctx context.Context) {
 	if attach.Brokered() {
 		// A short test may already be stopping the server.
 		ctx = context.WithoutCancel(ctx)
-		_, _ = attach.Ask(ctx, attach.Request{Own: true}) // a search that has ended must not stop the server
+		_, _ = attach.CanAttach(ctx, attach.Request{StartsOwn: true}) // an ended search must not stop the server
 	}
 }

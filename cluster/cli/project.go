@@ -88,8 +88,8 @@ func (a *app) serverStartedHere(ctx context.Context, sources []endpointSource, p
 			continue
 		}
 		t, err := a.connect(ctx, source.url)
-		if err == nil && t.hasLocalDir() && startedHere(t.overview.Folder) {
-			return t.overview.Folder
+		if err == nil && t.hasLocalDir() && startedHere(t.overview.Dir) {
+			return t.overview.Dir
 		}
 	}
 	if dirs := onlyStartedHere(inprocess.Detached()); len(dirs) == 1 {

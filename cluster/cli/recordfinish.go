@@ -173,12 +173,12 @@ func reasonsOf(file string, verdicts []clients.Verdict, doubts []string) []strin
 	for _, v := range verdicts {
 		switch {
 		case v.Violation != "":
-			violations = append(violations, fmt.Sprintf("checker %s found a violation: %s", v.Judge, v.Violation))
+			violations = append(violations, fmt.Sprintf("checker %s found a violation: %s", v.Checker, v.Violation))
 		case strings.Contains(v.Undecided, "timed out"):
 			const format = "checker %s was inconclusive: %s; give it more time with: meridian check %s --timeout 10m"
-			undecided = append(undecided, fmt.Sprintf(format, v.Judge, v.Undecided, shellquote.Join(file)))
+			undecided = append(undecided, fmt.Sprintf(format, v.Checker, v.Undecided, shellquote.Join(file)))
 		case v.Undecided != "":
-			undecided = append(undecided, fmt.Sprintf("checker %s was inconclusive: %s", v.Judge, v.Undecided))
+			undecided = append(undecided, fmt.Sprintf("checker %s was inconclusive: %s", v.Checker, v.Undecided))
 		}
 	}
 	return slices.Concat(violations, doubts, undecided)

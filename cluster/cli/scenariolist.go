@@ -72,7 +72,7 @@ func scenariosByTopic(width int) (string, error) {
 	if err := errors.Join(err, sim.Close()); err != nil {
 		return "", err
 	}
-	offers = slices.DeleteFunc(offers, func(o lesson.Offer) bool { return o.Unable != "" })
+	offers = slices.DeleteFunc(offers, func(o lesson.Offer) bool { return o.SkipReason != "" })
 	rows := strings.SplitAfter(view.Table(func(row func(string, ...any)) {
 		for _, o := range offers {
 			row("%s\t%s", o.Name, o.Title)

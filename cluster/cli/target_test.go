@@ -61,7 +61,7 @@ func asContainer(t *testing.T, server, dir string) string {
 		if err != nil {
 			t.Error(err)
 		}
-		o.Folder = dir
+		o.Dir = dir
 		json.NewEncoder(w).Encode(o)
 	})
 	proxy := httptest.NewServer(mux)

@@ -136,7 +136,7 @@ func (a *app) nodeProgram() (process.Program, error) {
 		return process.Program{}, err
 	}
 	supervisor, _ := process.Supervisor(layout.Dir(a.data)).Find()
-	runByServe := supervisor.Shared
+	runByServe := supervisor.WholeCluster
 	if !runByServe {
 		return thisBinary, nil
 	}

@@ -92,7 +92,7 @@ func (a *account) loseResponse(r *http.Request) (*http.Response, error) {
 }
 
 func (a *account) options() compare.Options {
-	return compare.Options{Note: func(format string, args ...any) { a.notes = append(a.notes, fmt.Sprintf(format, args...)) }}
+	return compare.Options{Notify: func(format string, args ...any) { a.notes = append(a.notes, fmt.Sprintf(format, args...)) }}
 }
 
 // keys returns the ARNs of all keys, and of those that AWS would bill.
@@ -276,8 +276,8 @@ func TestRunSurvivesTransientFailure(t *testing.T) {
 				t.Error("the failure was not injected")
 			}
 			for _, r := range report.Results {
-				if r.Verdict != compare.AsAWS {
-					t.Errorf("%s is %s: %s", r.ID, r.Verdict, r.Here)
+				if r.Verdict != compare.MatchesAWS {
+					t.Errorf("%s is %s: %s", r.ID, r.Verdict, r.Actual)
 				}
 			}
 			if len(report.Leftovers) > 0 {
@@ -311,7 +311,7 @@ func TestRunReportsLeftovers(t *testing.T) {
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			o := a.options()
-			o.Patience = time.Nanosecond
+			o.Timeout = time.Nanosecond
 			e := endpoint.Endpoint{URL: a.URL, HTTP: &http.Client{Transport: tc.transport}}
 			report, err := compare.Run(t.Context(), choose(t, tc.claim), e, o)
 			kmstest.OK(t, err)
@@ -353,8 +353,8 @@ func TestLatePromotionIsADifference(t *testing.T) {
 	e := endpoint.Endpoint{URL: a.URL, HTTP: &http.Client{Transport: transport}}
 	report, err := compare.Run(t.Context(), choose(t, "promote-new-replica"), e, a.options())
 	kmstest.OK(t, err)
-	if got := report.Results[0].Verdict; got != compare.Otherwise {
-		t.Errorf("the verdict is %s, want %s", got, compare.Otherwise)
+	if got := report.Results[0].Verdict; got != compare.Differs {
+		t.Errorf("the verdict is %s, want %s", got, compare.Differs)
 	}
 }
 
@@ -363,12 +363,12 @@ func TestFullRunMatchesPlan(t *testing.T) {
 	a := newAccount(t)
 	claims := choose(t)
 	plan := compare.PlanOf(claims)
-	e := endpoint.Endpoint{URL: a.URL, Heard: func(operation, _ string) {
+	e := endpoint.Endpoint{URL: a.URL, OnResponse: func(operation, _ string) {
 		if operation != "ReEncrypt" && !slices.Contains(plan.Actions, "kms:"+operation) {
 			t.Errorf("the plan's policy lacks %s", operation)
 		}
 	}}
-	_, err := compare.Run(t.Context(), claims, e, compare.Options{Patience: time.Minute, Note: t.Errorf})
+	_, err := compare.Run(t.Context(), claims, e, compare.Options{Timeout: time.Minute, Notify: t.Errorf})
 	kmstest.OK(t, err)
 	_, err = compare.Clean(t.Context(), e, compare.Options{})
 	kmstest.OK(t, err)
@@ -419,8 +419,8 @@ func TestOtherPartitions(t *testing.T) {
 		if _, err := compare.Clean(t.Context(), e, compare.Options{}); err != nil || !slices.Equal(got, hosts) {
 			t.Errorf("Clean at %s sent requests to %v and returned %v; want %v, nil", e.URL, got, err, hosts)
 		}
-		if region := strings.Split(hosts[0], ".")[1]; e.OfAWS() != region {
-			t.Errorf("OfAWS() = %q for %s, want %s", e.OfAWS(), e.URL, region)
+		if region := strings.Split(hosts[0], ".")[1]; e.AWSRegion() != region {
+			t.Errorf("OfAWS() = %q for %s, want %s", e.AWSRegion(), e.URL, region)
 		}
 	}
 }

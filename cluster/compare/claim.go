@@ -90,7 +90,7 @@ func (st *step) variables() []string {
 	names := language.Variables(st.input)
 	for _, s := range st.assertions {
 		names = append(names, language.Variables(s.Value)...)
-		names = append(names, language.Variables(s.Said)...)
+		names = append(names, language.Variables(s.Message)...)
 	}
 	return names
 }

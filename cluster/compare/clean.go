@@ -87,7 +87,7 @@ func (r *runner) scan(ctx context.Context, region string) (failures []string) {
 		failures = append(failures, fmt.Sprintf("cannot list the keys in %s: %v", region, err))
 	}
 	if denied > 0 {
-		r.Note("skipped %s in %s for which DescribeKey is denied", view.Count(denied, "key"), region)
+		r.Notify("skipped %s in %s for which DescribeKey is denied", view.Count(denied, "key"), region)
 	}
 	return failures
 }

@@ -14,8 +14,8 @@ func TestParseKnownDecodesText(t *testing.T) {
 	kmstest.OK(t, err)
 	const text = "default-key otherwise first\nnew-replica not-there second\n"
 	want := compare.Known{
-		"default-key": {Verdict: compare.Otherwise, Reason: "first"},
-		"new-replica": {Verdict: compare.NotThere, Reason: "second"},
+		"default-key": {Verdict: compare.Differs, Reason: "first"},
+		"new-replica": {Verdict: compare.Unimplemented, Reason: "second"},
 	}
 	for name, encoded := range map[string]string{
 		"byte order mark": "\ufeff" + text,

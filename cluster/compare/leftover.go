@@ -133,10 +133,10 @@ func (r *runner) finish(ctx context.Context) (left []string) {
 	inv := &r.created
 	if ctx.Err() != nil && len(inv.resources)+len(inv.lostKeys) > 0 {
 		// A second signal kills the process, so print the cleanup command first.
-		r.Note("interrupted; removing this run's keys. If that is cut short, run `%s`",
+		r.Notify("interrupted; removing this run's keys. If that is cut short, run `%s`",
 			cleanCommand(r.URL, r.Options))
 	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout+r.Patience)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout+r.Timeout)
 	defer cancel()
 
 	// Remove the known resources first, because searching for lost keys can take long in a large account.
@@ -153,7 +153,7 @@ func (r *runner) finish(ctx context.Context) (left []string) {
 	_, more := r.removeAll(ctx, foundKeys)
 	left = append(left, more...)
 	if len(left) > 0 {
-		r.Note("%v", r.leftoverError(left))
+		r.Notify("%v", r.leftoverError(left))
 	}
 	return left
 }
@@ -188,7 +188,7 @@ func (r *runner) leftoverError(left []string) error {
 // description of each resource that remains.
 //
 // It retries in rounds, so that one stuck resource does not delay the others, and gives up when it
-// has made no progress for Options.Patience.
+// has made no progress for Options.Timeout.
 func (r *runner) removeAll(ctx context.Context, resources []*resource) (scheduled int, left []string) {
 	pending := slices.Clone(resources)
 	// Aliases come first, then replicas, then the other keys: a primary's waiting period starts only when its
@@ -217,7 +217,7 @@ func (r *runner) removeAll(ctx context.Context, resources []*resource) (schedule
 		if len(pending) == 0 {
 			break
 		}
-		if time.Since(lastProgress) > r.Patience {
+		if time.Since(lastProgress) > r.Timeout {
 			return scheduled, append(left, reasons...)
 		}
 		if err := wake.Sleep(ctx, pause); err != nil {

@@ -316,7 +316,7 @@ func (p *parser) parseAssertion(st *step, verb, rest string) error {
 	s := assertion{text: rest, until: verb == "until"}
 	if verb == "refused" {
 		code, text, hasMessage := strings.Cut(rest, ":")
-		s.Code, s.Said, s.anyMessage = code, strings.TrimSpace(text), !hasMessage
+		s.Code, s.Message, s.anyMessage = code, strings.TrimSpace(text), !hasMessage
 		if !slices.Contains(language.ErrorCodes(), code) {
 			return language.Unknown("error", code, language.ErrorCodes())
 		}

@@ -15,24 +15,24 @@ import (
 // label returns the verdict as shown in text reports, such as "Matches AWS".
 func (v Verdict) label() string {
 	switch v {
-	case AsAWS:
+	case MatchesAWS:
 		return "Matches AWS"
-	case OtherWords:
+	case MessageDiffers:
 		return "Different message"
-	case Otherwise:
+	case Differs:
 		return "Different behavior"
-	case NotThere:
+	case Unimplemented:
 		return "Not implemented"
-	case NotAsked:
+	case Skipped:
 		return "Skipped"
 	}
 	return string(v)
 }
 
-// Mismatches returns the results whose verdict is not [AsAWS].
+// Mismatches returns the results whose verdict is not [MatchesAWS].
 func (r *Report) Mismatches() (results []Result) {
 	for _, result := range r.Results {
-		if result.Verdict != AsAWS {
+		if result.Verdict != MatchesAWS {
 			results = append(results, result)
 		}
 	}
@@ -51,7 +51,7 @@ func (r *Report) Score() string {
 	counted := r.Counted()
 	matches := 0
 	for _, result := range counted {
-		if result.Verdict == AsAWS {
+		if result.Verdict == MatchesAWS {
 			matches++
 		}
 	}
@@ -69,14 +69,14 @@ func (r *Report) Text(results []Result, known Known) string {
 			b.WriteByte('\n')
 		}
 		fmt.Fprintf(&b, "%-19s %s: %s (%s)\n", result.Verdict.label(), result.ID, result.Title, result.Source)
-		if result.Call != "" {
-			fmt.Fprintf(&b, "%20s%s\n", "", shorten(result.Call))
+		if result.Request != "" {
+			fmt.Fprintf(&b, "%20s%s\n", "", shorten(result.Request))
 		}
-		if result.AWS != "" {
-			fmt.Fprintf(&b, "%20sAWS   %s\n", "", shorten(result.AWS))
+		if result.Expected != "" {
+			fmt.Fprintf(&b, "%20sAWS   %s\n", "", shorten(result.Expected))
 		}
-		if result.Here != "" {
-			fmt.Fprintf(&b, "%20shere  %s\n", "", shorten(result.Here))
+		if result.Actual != "" {
+			fmt.Fprintf(&b, "%20shere  %s\n", "", shorten(result.Actual))
 		}
 		if d, ok := known[result.ID]; ok && d.Verdict == result.Verdict {
 			fmt.Fprintf(&b, "%20sknown %s\n", "", cmp.Or(shorten(d.Reason), "(no reason given)"))
@@ -144,7 +144,7 @@ func (s *Set) ParseKnown(text string) (Known, error) {
 	if err != nil {
 		return nil, err
 	}
-	differences := Verdicts()[1:] // all but AsAWS
+	differences := Verdicts()[1:] // all but MatchesAWS
 	known := Known{}
 	n := 0
 	for line := range strings.Lines(text) {
@@ -191,23 +191,23 @@ func (k Known) String() string {
 
 // Strictness selects the optional kinds of mismatch that count as differences from AWS.
 type Strictness struct {
-	Words      bool // count a matching error code with a different message
+	Messages   bool // count a matching error code with a different message
 	SecondHand bool // count claims of rank SecondHand
 }
 
-// effective returns v, or AsAWS if c ignores this kind of mismatch.
+// effective returns v, or MatchesAWS if c ignores this kind of mismatch.
 func (c Strictness) effective(source Source, v Verdict) Verdict {
-	if source.Rank == SecondHand && !c.SecondHand || v == OtherWords && !c.Words {
-		return AsAWS
+	if source.Rank == SecondHand && !c.SecondHand || v == MessageDiffers && !c.Messages {
+		return MatchesAWS
 	}
 	return v
 }
 
-// Against compares the report with a baseline of known differences. It returns the results whose
+// CompareWith compares the report with a baseline of known differences. It returns the results whose
 // verdict regressed and those whose verdict improved.
-func (r *Report) Against(k Known, c Strictness) (worse, better []Result) {
+func (r *Report) CompareWith(k Known, c Strictness) (worse, better []Result) {
 	for _, result := range r.Results {
-		was, now := AsAWS, c.effective(result.Source, result.Verdict)
+		was, now := MatchesAWS, c.effective(result.Source, result.Verdict)
 		if d, ok := k[result.ID]; ok {
 			was = c.effective(result.Source, d.Verdict)
 		}
@@ -230,7 +230,7 @@ func (r *Report) Differences(before Known, c Strictness) Known {
 	}
 	for _, result := range r.Results {
 		delete(now, result.ID)
-		if v := c.effective(result.Source, result.Verdict); v != AsAWS {
+		if v := c.effective(result.Source, result.Verdict); v != MatchesAWS {
 			now[result.ID] = Difference{v, before[result.ID].Reason}
 		}
 	}

@@ -62,7 +62,7 @@ func (r *runner) request(ctx context.Context, region string, st step, input map[
 		transitional := resp.Code == kmsapi.KMSInvalidStateException &&
 			(strings.HasSuffix(resp.Message, " is creating.") || strings.HasSuffix(resp.Message, " is updating."))
 		retryable := resp.Code == kmsapi.ThrottlingException || (transitional && !st.once)
-		if !retryable || time.Since(start) > r.Patience {
+		if !retryable || time.Since(start) > r.Timeout {
 			return resp, nil
 		}
 		if err := wake.Sleep(ctx, pause); err != nil {
@@ -90,7 +90,7 @@ func (r *runner) send(ctx context.Context, region, operation string, input map[s
 
 // outcomeUnknown reports whether a failed request may have taken effect.
 func outcomeUnknown(a endpoint.Response, err error) bool {
-	return err != nil || a.Status >= http.StatusInternalServerError && !a.Missing()
+	return err != nil || a.Status >= http.StatusInternalServerError && !a.Unimplemented()
 }
 
 // mayBeStale reports whether a response is a NotFoundException that AWS's eventual consistency
@@ -103,7 +103,7 @@ func (r *runner) mayBeStale(a endpoint.Response, input map[string]any) bool {
 	for _, value := range input {
 		name, _ := value.(string)
 		if slices.ContainsFunc(r.created.resources, func(res *resource) bool {
-			return res.name == resourceName(name) && time.Since(res.createdAt) < r.Patience
+			return res.name == resourceName(name) && time.Since(res.createdAt) < r.Timeout
 		}) {
 			return true
 		}

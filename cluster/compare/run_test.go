@@ -29,7 +29,7 @@ func TestRunAndCleanRemoveOwnResources(t *testing.T) {
 		return *key.KeyMetadata.KeyId
 	}
 	orders := make("orders", "alias/orders")
-	here, quiet := endpoint.Endpoint{URL: service.URL}, compare.Options{Note: t.Errorf}
+	here, quiet := endpoint.Endpoint{URL: service.URL}, compare.Options{Notify: t.Errorf}
 	set, err := compare.Builtin()
 	if err != nil {
 		t.Fatal(err)
@@ -43,7 +43,7 @@ func TestRunAndCleanRemoveOwnResources(t *testing.T) {
 		t.Fatal(err)
 	}
 	text := report.Text(report.Results, nil)
-	if worse, _ := report.Against(nil, compare.Strictness{}); len(worse) > 0 {
+	if worse, _ := report.CompareWith(nil, compare.Strictness{}); len(worse) > 0 {
 		t.Errorf("%d claims do not match, want none:\n%s", len(worse), text)
 	}
 	if !strings.Contains(text, "aliases") {
@@ -102,13 +102,13 @@ func TestReportShowsValuesAndKnownDifferences(t *testing.T) {
 		t.Errorf("got progress for %v, and Meridian = %t", started, report.Meridian)
 	}
 	result := report.Results[0]
-	if !strings.HasPrefix(result.Call, "CreateKey Description=meridian-compare-") || !strings.HasSuffix(result.Call, "-"+long[:120]+"…") {
-		t.Errorf("got the request %s", result.Call)
+	if !strings.HasPrefix(result.Request, "CreateKey Description=meridian-compare-") || !strings.HasSuffix(result.Request, "-"+long[:120]+"…") {
+		t.Errorf("got the request %s", result.Request)
 	}
-	if want := "KeyMetadata.Arn = arn:aws:kms:us-east-1:none"; result.AWS != want {
-		t.Errorf("got the expectation %q, want %q", result.AWS, want)
+	if want := "KeyMetadata.Arn = arn:aws:kms:us-east-1:none"; result.Expected != want {
+		t.Errorf("got the expectation %q, want %q", result.Expected, want)
 	}
-	for verdict, marked := range map[compare.Verdict]bool{compare.Otherwise: true, compare.OtherWords: false} {
+	for verdict, marked := range map[compare.Verdict]bool{compare.Differs: true, compare.MessageDiffers: false} {
 		text := report.Text(report.Results, compare.Known{"a-b": {Verdict: verdict, Reason: "on purpose"}})
 		if strings.Contains(text, "known on purpose\n") != marked {
 			t.Errorf("known as %s:\n%s", verdict, text)

@@ -58,7 +58,7 @@ func (g *Gateway) covers(scope *adminapi.HoldScope, x *exchange) bool {
 	if !scope.Covers(x.pool.region, anyAccount, x.op, x.Body) {
 		return false
 	}
-	identified := g.ask(x, inject.Directive{DryRun: true}, g.timing.probeTimeout, x.pool)
+	identified := g.queryNodes(x, inject.Directive{DryRun: true}, g.timing.probeTimeout, x.pool)
 	return scope.Covers(x.pool.region, identified.Header.Get(awsjson.AccountHeader), x.op, x.Body)
 }
 

@@ -34,10 +34,10 @@ func guardedPaths(t *testing.T, test func(t *testing.T, h http.Handler, r *http.
 			fakes := newTestGateway(t, "")
 			config := Config{
 				File: fakes.gateway.file, Dir: fakes.gateway.dir, Log: fakes.gateway.log,
-				OtherServices: receive, Near: new(forward.LocalNodes),
+				OtherServices: receive, LocalNodes: new(forward.LocalNodes),
 			}
 			if path.inProcess {
-				config.Near.Register("eu-west-1/1", httpserver.New(httpserver.Config{Handler: receive}))
+				config.LocalNodes.Register("eu-west-1/1", httpserver.New(httpserver.Config{Handler: receive}))
 			} else {
 				fakes.nodes["eu-west-1/1"].do = receive
 			}

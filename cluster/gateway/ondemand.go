@@ -113,7 +113,7 @@ func (g *Gateway) startMissingRegions(x *exchange, port string) (resp response, 
 	}
 	ctx := x.r.Context()
 	httpserver.ReleaseSlot(ctx)
-	resp = g.ask(x, inject.Directive{Authenticate: true}, g.timing.probeTimeout, g.pools()...)
+	resp = g.queryNodes(x, inject.Directive{Authenticate: true}, g.timing.probeTimeout, g.pools()...)
 	switch {
 	case ctx.Err() != nil:
 		return response{}, false

@@ -10,7 +10,7 @@ import (
 // Overview is the gateway's view of the cluster, served as JSON at /_meridian/.
 type Overview struct {
 	ClusterID string           `json:"clusterId"`
-	Folder    string           `json:"folder,omitempty"`
+	Dir       string           `json:"folder,omitempty"`
 	Endpoint  string           `json:"endpoint"`
 	Regions   []RegionOverview `json:"regions"`
 	Recording recorder.Status  `json:"recording,omitzero"`
@@ -29,7 +29,7 @@ type RegionOverview struct {
 func (g *Gateway) overview() Overview {
 	o := Overview{
 		ClusterID: g.file.ID,
-		Folder:    string(g.dir),
+		Dir:       string(g.dir),
 		Endpoint:  "http://" + g.file.Addr(g.file.Port),
 		Recording: g.recorder.Status(),
 	}

@@ -33,7 +33,7 @@ func TestProbesFollowLoad(t *testing.T) {
 		defer node.Close()
 		localNodes := new(forward.LocalNodes)
 		localNodes.Register("us-east-1/1", node)
-		g := New(Config{Near: localNodes, Log: log, File: &layout.Cluster{Regions: []layout.Region{
+		g := New(Config{LocalNodes: localNodes, Log: log, File: &layout.Cluster{Regions: []layout.Region{
 			{Name: "us-east-1", Nodes: []layout.Node{{Name: "us-east-1/1", KMS: "127.0.0.1:1"}}},
 		}}})
 		ctx, cancel := context.WithCancel(t.Context())

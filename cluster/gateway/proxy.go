@@ -277,10 +277,10 @@ func isTimeout(err error) bool {
 	return ok && netErr.Timeout()
 }
 
-// ask sends the request to the ready nodes of pools, until one responds. The directive must prevent
+// queryNodes sends the request to the ready nodes of pools, until one responds. The directive must prevent
 // the request's execution. ask does not wait for a node to become ready, and returns a zero Status if
 // none responds.
-func (g *Gateway) ask(x *exchange, directive inject.Directive, timeout time.Duration, pools ...*pool) response {
+func (g *Gateway) queryNodes(x *exchange, directive inject.Directive, timeout time.Duration, pools ...*pool) response {
 	r := x.r
 	directive.Via = x.via
 	if directive.DryRun {

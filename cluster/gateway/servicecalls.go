@@ -27,7 +27,7 @@ func (s serviceCalls) Account(client *http.Request, caller stack.Credentials) (s
 	}
 	query := stack.KMSRequest{Caller: caller, Region: sts.GlobalRegion, Operation: "ListKeys", Service: "sts"}
 	x := s.newExchange(client, query)
-	resp := s.g.ask(x, inject.Directive{DryRun: true}, s.g.timing.probeTimeout, s.g.pools()...)
+	resp := s.g.queryNodes(x, inject.Directive{DryRun: true}, s.g.timing.probeTimeout, s.g.pools()...)
 	if account := resp.Header.Get(awsjson.AccountHeader); account != "" || caller.AccessKey == "" {
 		return account, nil
 	}

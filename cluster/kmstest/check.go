@@ -51,21 +51,21 @@ func (k *KMS) CheckConsistency(block func()) {
 	k.t.Helper()
 	server, err := gateway.FetchOverviewAt(k.t.Context(), k.URL)
 	OK(k.t, err)
-	if _, err := os.Stat(server.Folder); err != nil {
+	if _, err := os.Stat(server.Dir); err != nil {
 		k.t.Fatal("CheckConsistency needs the server's data directory: use the option kmstest.Nodes(3)")
 	}
 
 	dir, err := os.MkdirTemp("", "meridian-check-") // unlike t.TempDir, it can outlive the test
 	OK(k.t, err)
 	file := filepath.Join(dir, "run.jsonl")
-	if _, err := runCommand(k.t.Output(), "record", "start", file, "--data", server.Folder); err != nil {
+	if _, err := runCommand(k.t.Output(), "record", "start", file, "--data", server.Dir); err != nil {
 		k.t.Fatal(errors.Join(err, os.RemoveAll(dir)))
 	}
 
 	returned := false
 	defer func() {
 		k.t.Helper()
-		evidence, err := k.finishRecording(server.Folder, file)
+		evidence, err := k.finishRecording(server.Dir, file)
 		panicked := !returned && !k.t.Skipped()
 		keep := err != nil || panicked || k.t.Failed()
 		if !keep {

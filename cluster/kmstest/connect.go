@@ -124,12 +124,12 @@ func attachedServer(t testing.TB, o *options) (*controlapi.Client, error) {
 	suits := !own && o.seedFile == "" && o.identityFile == ""
 	if attach.Brokered() { // explore and chaos know the files of their server, and must hear of any other
 		var err error
-		suits, err = attach.Ask(ctx, attach.Request{
+		suits, err = attach.CanAttach(ctx, attach.Request{
 			Test:         t.Name(),
 			Regions:      o.regions,
 			SeedFile:     absolute(o.seedFile),
 			IdentityFile: absolute(o.identityFile),
-			Own:          own,
+			StartsOwn:    own,
 		})
 		if err != nil {
 			return nil, err

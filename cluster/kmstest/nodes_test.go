@@ -186,7 +186,7 @@ func TestFailuresKeepEvidence(t *testing.T) {
 	server, err := gateway.FetchOverviewAt(t.Context(), cluster.URL)
 	kmstest.OK(t, err)
 	crashAndRestart := func() {
-		role := process.Node(layout.Dir(server.Folder), node)
+		role := process.Node(layout.Dir(server.Dir), node)
 		p, _ := role.Find()
 		kmstest.OK(t, role.Signal(p, syscall.SIGABRT))
 		role.Await(p, time.Minute)

@@ -55,7 +55,7 @@ func TestAuditLogSurvivesNodeRemoval(t *testing.T) {
 		if !maps.Equal(reported, want) {
 			t.Errorf("calls by node: %v, want %v", reported, want)
 		}
-		if dirs, err := os.ReadDir(c.Dir.KeptAudit(east)); err != nil || len(dirs) != 3 {
+		if dirs, err := os.ReadDir(c.Dir.RetainedAudit(east)); err != nil || len(dirs) != 3 {
 			t.Errorf("kept: %v, %v", dirs, err)
 		}
 	})
@@ -136,7 +136,7 @@ func TestVerifyTellsKillFromTruncation(t *testing.T) {
 // truncateFormerLog cuts the only retained audit log of us-east-1 to its first record, and returns its directory.
 func truncateFormerLog(t *testing.T, c *bubbletest.Cluster) string {
 	t.Helper()
-	files, _ := filepath.Glob(filepath.Join(c.Dir.KeptAudit(east), "*", "*.jsonl"))
+	files, _ := filepath.Glob(filepath.Join(c.Dir.RetainedAudit(east), "*", "*.jsonl"))
 	if len(files) != 1 {
 		t.Fatalf("archived audit files: %q", files)
 	}

@@ -86,7 +86,7 @@ func TestBackupAndRestore(t *testing.T) {
 				t.Errorf("restored %+v", r)
 			}
 		}
-		next := bubbletest.New(t, bubbletest.Options{Folder: dir})
+		next := bubbletest.New(t, bubbletest.Options{DataDir: dir})
 		next.KMS(east).Opens(blob, "before")
 		must(t, second(next.KMS(east).Describe(late)))
 		next.KMS(east).Promote(key, next.KMS(west))
@@ -97,7 +97,7 @@ func TestBackupAndRestore(t *testing.T) {
 		if must(t, err); len(result) != 1 || result[0].Seq != early.Seq {
 			t.Errorf("restored %+v, wanted record %d", result, early.Seq)
 		}
-		then := bubbletest.New(t, bubbletest.Options{Folder: dir})
+		then := bubbletest.New(t, bubbletest.Options{DataDir: dir})
 		then.KMS(east).Opens(blob, "before")
 		_, err = then.KMS(east).Describe(late)
 		kmstest.Refused(t, err, "NotFoundException")
@@ -145,7 +145,7 @@ func TestBackUpAllRegionsWithoutSchedule(t *testing.T) {
 		}
 		wantWarning("are missing: mount its disk")
 		restored, _ := restoreElsewhere(t, rings+".safe", backups)
-		next := bubbletest.New(t, bubbletest.Options{Folder: string(restored.Dir)})
+		next := bubbletest.New(t, bubbletest.Options{DataDir: string(restored.Dir)})
 		next.KMS(west).Opens(blob, "kept")
 		next.KMS(east).Opens(next.KMS(east).Seal(next.KMS(east).Make(false), "new"), "new") // its backup had no keys
 		next.Verify()

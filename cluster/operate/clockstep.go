@@ -36,9 +36,9 @@ const linkStartupGrace = 2 * time.Second
 // Region has started. It exceeds the longest interval between a link's probes.
 const linkReturnGrace = 6 * time.Second
 
-// ErrAway means that AdvanceClock succeeded except for unreachable Regions, which catch up when
+// ErrRegionUnreachable means that AdvanceClock succeeded except for unreachable Regions, which catch up when
 // they return.
-var ErrAway = errors.New("could not be reached; the clock will catch up when the Region returns")
+var ErrRegionUnreachable = errors.New("could not be reached; the clock will catch up when the Region returns")
 
 // ErrNotAdvanced means that AdvanceClock changed nothing, because a Region with a remote voter is unreachable.
 var ErrNotAdvanced = errors.New("the clock was not advanced")
@@ -418,7 +418,7 @@ func (s *clockStepper) withoutBlocked(region string, all *relay.Backlog) *relay.
 			blocked = append(blocked, l.To)
 		}
 		if !slices.Contains(blocked, l.To) {
-			sendable += l.PendingKeys - l.DelayedKeys - l.SaidKeys
+			sendable += l.PendingKeys - l.DelayedKeys - l.AckedKeys
 		}
 	}
 	report := *all
@@ -496,7 +496,7 @@ func readEvents(ctx context.Context, rc *regionClock) error {
 }
 
 // result combines timeouts, cancellation and unreachable Regions into one error. The error matches
-// ErrAway only if unreachable Regions were the sole problem.
+// ErrRegionUnreachable only if unreachable Regions were the sole problem.
 func (s *clockStepper) result(ctx context.Context, timeouts []string) error {
 	var errs []error
 	if len(timeouts) > 0 {
@@ -507,7 +507,7 @@ func (s *clockStepper) result(ctx context.Context, timeouts []string) error {
 		errs = append(errs, fmt.Errorf("%w: interrupted while advancing the clock: %w", ErrUnknown, err))
 	}
 	if unreachable := s.unreachable(); len(unreachable) > 0 {
-		err := fmt.Errorf("%w: %s %w", ErrUnknown, strings.Join(unreachable, ", "), ErrAway)
+		err := fmt.Errorf("%w: %s %w", ErrUnknown, strings.Join(unreachable, ", "), ErrRegionUnreachable)
 		for _, rc := range s.regions {
 			if errors.Is(rc.err, ErrUnknown) { // the Region's nodes are running, so the cause is not obvious
 				err = fmt.Errorf("%w (%s)", err, strings.TrimPrefix(rc.err.Error(), ErrUnknown.Error()+": "))

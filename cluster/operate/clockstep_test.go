@@ -56,7 +56,7 @@ func TestAdvanceClock(t *testing.T) {
 
 		must(t, c.Kill(ctx, west+"/1", west+"/2", west+"/3"))
 		err := c.AdvanceClock(ctx, time.Hour, func(view.DueEvent) error { return nil })
-		if wantError(t, err, operate.ErrUnknown, west+" could not be reached"); !errors.Is(err, operate.ErrAway) {
+		if wantError(t, err, operate.ErrUnknown, west+" could not be reached"); !errors.Is(err, operate.ErrRegionUnreachable) {
 			t.Error(err)
 		}
 		must(t, c.Start(ctx, west+"/1", west+"/2", west+"/3"))

@@ -50,7 +50,7 @@ type FenceOptions struct {
 // The result also lists the keys whose replica in that Region was fenced (Keys), and the replicas whose
 // primary was there (Headless).
 func (c *Cluster) FenceLost(ctx context.Context, lost string, o FenceOptions) (f Fencing, err error) {
-	f = Fencing{Lost: lost, Fencing: region.Fencing{Keys: []region.Declared{}, Headless: []string{}}}
+	f = Fencing{Lost: lost, Fencing: region.Fencing{Keys: []region.KeyOverride{}, Orphans: []string{}}}
 	r, lookupErr := c.Client().Region(lost) // keys may refer to a Region that was not restored with this cluster
 	if lookupErr == nil {
 		if err := c.requireUnreachable(ctx, r, o.Force); err != nil {
@@ -83,7 +83,7 @@ func (c *Cluster) FenceLost(ctx context.Context, lost string, o FenceOptions) (f
 			ErrUnknown, strings.Join(f.Silent, " and "))
 	}
 	_, omitted := c.snapshot().Omitted[lost]
-	if lookupErr != nil && !omitted && len(f.Keys)+len(f.Headless) == 0 { // nothing knows that Region
+	if lookupErr != nil && !omitted && len(f.Keys)+len(f.Orphans) == 0 { // nothing knows that Region
 		return f, lookupErr
 	}
 	return f, nil
@@ -120,19 +120,19 @@ func (c *Cluster) fenceIn(ctx context.Context, regions []layout.Region, req admi
 		indexOf[k.Key] = i
 	}
 
-	f.Headless = []string{}
+	f.Orphans = []string{}
 	f.Unpromotable = map[string]string{}
 	for _, r := range regions {
 		resp, err := c.fenceAt(ctx, &r, req)
-		if resp.Fault != nil && resp.Fault.Code == kmsapi.ConflictException {
+		if resp.Err != nil && resp.Err.Code == kmsapi.ConflictException {
 			return fmt.Errorf("%s, so %w yet: start or reconnect it, or discard those changes with --accept-data-loss",
-				resp.Fault.Message, ErrNotLost)
+				resp.Err.Message, ErrNotLost)
 		}
 		if err != nil {
 			c.Note("%s did not fence the lost Region: %v", r.Name, err)
 			f.Silent = append(f.Silent, r.Name)
 		}
-		f.Headless = append(f.Headless, resp.Headless...)
+		f.Orphans = append(f.Orphans, resp.Orphans...)
 		maps.Copy(f.Unpromotable, resp.Unpromotable)
 		for _, k := range resp.Keys {
 			if i, listed := indexOf[k.Key]; listed {
@@ -153,8 +153,8 @@ func (c *Cluster) fenceAt(ctx context.Context, r *layout.Region, req adminapi.Fe
 	ctx, cancel := leader.WhileReady(ctx, fenceTimeout)
 	defer cancel()
 	resp, err := leader.FenceLost(ctx, req)
-	if err == nil && resp.Fault != nil {
-		err = resp.Fault
+	if err == nil && resp.Err != nil {
+		err = resp.Err
 	}
 	return resp, err
 }
@@ -175,7 +175,7 @@ func (c *Cluster) requireUnreachable(ctx context.Context, r *layout.Region, forc
 // Region responds. It warns through Note of replicas that do not respond, or that cannot rejoin by themselves.
 func (c *Cluster) ForcePromote(
 	ctx context.Context, key client.KeyName, region string, force bool,
-) (result region.Declared, err error) {
+) (result region.KeyOverride, err error) {
 	if !arn.IsMultiRegion(key.ID) {
 		return result, fmt.Errorf("%w: %s is not a multi-Region key (mrk-...)", ErrUsage, key.ID)
 	}
@@ -215,11 +215,11 @@ func (c *Cluster) ForcePromote(
 	switch {
 	case err != nil:
 		return result, fmt.Errorf("%w: cannot tell whether %s became the primary: %w", ErrUnknown, region, err)
-	case resp.Fault != nil:
-		return result, resp.Fault
+	case resp.Err != nil:
+		return result, resp.Err
 	}
 	for _, warning := range survey.warnings() {
 		c.Note("warning: %s", warning)
 	}
-	return resp.Declared, nil
+	return resp.KeyOverride, nil
 }

@@ -29,8 +29,8 @@ func TestFenceNamesUnpromotableReplicas(t *testing.T) {
 
 		fencing, err := c.FenceLost(ctx, east, operate.FenceOptions{AcceptDataLoss: true})
 		must(t, err)
-		if len(fencing.Headless) != 2 {
-			t.Errorf("Headless = %q, want both replicas", fencing.Headless)
+		if len(fencing.Orphans) != 2 {
+			t.Errorf("Headless = %q, want both replicas", fencing.Orphans)
 		}
 		const reason = "the key is pending deletion (PendingDeletion)"
 		want := map[string]string{"arn:aws:kms:eu-west-1:000000000000:key/" + pending: reason}

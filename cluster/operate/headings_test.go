@@ -124,11 +124,11 @@ func TestHeadingsMatchDescribeKey(t *testing.T) {
 				checkers[region] = newHeadingChecker(t, region)
 			}
 			w, err := virtual.New(virtual.Options{
-				Seed:      1,
-				Regions:   s.Regions,
-				Nodes:     s.Nodes,
-				Generator: new(rsatest.Generator),
-				Logged:    func(region string, seq uint64, r *eventlog.Record) { checkers[region].add(seq, r) },
+				Seed:        1,
+				Regions:     s.Regions,
+				Nodes:       s.Nodes,
+				Generator:   new(rsatest.Generator),
+				OnLogRecord: func(region string, seq uint64, r *eventlog.Record) { checkers[region].add(seq, r) },
 			})
 			must(t, err)
 			scenario.Run(t.Context(), s, w, io.Discard, scenario.Options{}) // package scenario tests the result

@@ -34,7 +34,7 @@ func TestLossReportRanksReplicas(t *testing.T) {
 		c.Leader(west)
 		losses, _, err := c.Client().Loss(t.Context(), []string{east}, key)
 		must(t, err)
-		ranked := losses[0].Without
+		ranked := losses[0].Abilities
 		if len(ranked) != 2 {
 			t.Fatalf("replicas without the primary = %+v, want exactly 2", ranked)
 		}

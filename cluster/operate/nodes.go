@@ -233,7 +233,7 @@ func (c *Cluster) spawn(name string) (*exec.Cmd, error) {
 // launch starts a node that may outlive the caller, and reaps the process in the background. In
 // single-process mode it delegates to the node runner.
 func (c *Cluster) launch(ctx context.Context, name string) error {
-	if runner := c.Program.Keeper; runner != nil {
+	if runner := c.Program.Runner; runner != nil {
 		return runner.StartNode(ctx, name)
 	}
 	cmd, err := c.spawn(name)
@@ -416,8 +416,8 @@ func (c *Cluster) Stop(ctx context.Context, names ...string) error {
 func (c *Cluster) terminate(ctx context.Context, name string, graceful func(process.Role, process.Process) bool) error {
 	r := c.node(name)
 	p, ok := r.Find()
-	if p.Shared {
-		return c.Program.Keeper.EndNode(ctx, name, graceful == nil)
+	if p.WholeCluster {
+		return c.Program.Runner.EndNode(ctx, name, graceful == nil)
 	}
 	stopped := !ok || (graceful != nil && graceful(r, p))
 	if !stopped {
@@ -509,7 +509,7 @@ func (c *Cluster) checkPausable(names []string) error {
 		case c.isRemote(name):
 		case !ok:
 			return errkind.Conflict.Errorf("cannot pause node %s: it is not running", name)
-		case p.Shared:
+		case p.WholeCluster:
 			return fmt.Errorf("%w: cannot pause %s, because all nodes share one process: use `meridian kill` or "+
 				"`meridian partition`, or run one process per node with `meridian up`", ErrUsage, name)
 		}

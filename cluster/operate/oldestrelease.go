@@ -58,7 +58,7 @@ func (c *Cluster) checkReleases(ctx context.Context) error {
 	}
 
 	// A single process starts its own nodes, whichever binary asks it to, so only remote nodes can differ from it.
-	separate := c.Program.Keeper == nil
+	separate := c.Program.Runner == nil
 	var peers []peer
 	for _, r := range file.Regions {
 		for _, n := range r.Nodes {
@@ -86,7 +86,7 @@ func (c *Cluster) checkReleases(ctx context.Context) error {
 // reports a release that is too old. No command of the coordinator host precedes such a start. The machine cannot use
 // the admin API, so it reads the nodes' metrics.
 func CheckJoinedStart(ctx context.Context, c *client.Client, name string) error {
-	if _, err := os.Stat(c.Dir.Joined()); errors.Is(err, os.ErrNotExist) {
+	if _, err := os.Stat(c.Dir.JoinedCert()); errors.Is(err, os.ErrNotExist) {
 		return nil
 	}
 	var peers []peer

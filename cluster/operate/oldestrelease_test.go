@@ -139,7 +139,7 @@ func TestAuthorityIsCreatedOnlyWhileStopped(t *testing.T) {
 
 func TestJoinedNodeChecksItsPeers(t *testing.T) {
 	c := stoppedCluster(t).Client()
-	if err := os.WriteFile(c.Dir.Joined(), nil, 0o600); err != nil {
+	if err := os.WriteFile(c.Dir.JoinedCert(), nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
 	for _, tt := range []struct {

@@ -14,7 +14,7 @@ import (
 // are ready. It also finishes starting those that an earlier call left incomplete. Calls must not
 // overlap.
 func (c *Cluster) StartOnDemand(ctx context.Context, names ...string) error {
-	if c.Program.Keeper == nil {
+	if c.Program.Runner == nil {
 		return errors.New("only a single-process cluster can add Regions while it runs")
 	}
 	var remoteHosts map[string]string // none: all nodes run in this process

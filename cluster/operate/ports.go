@@ -146,11 +146,11 @@ func howToStopServerAt(nw network.Network, addr string) string {
 	if err != nil || o.ClusterID == "" {
 		return ""
 	}
-	file, err := layout.ReadCluster(layout.Dir(o.Folder))
+	file, err := layout.ReadCluster(layout.Dir(o.Dir))
 	if err != nil || file.ID != o.ClusterID {
 		return "where it runs, probably in a container or as another user"
 	}
-	return fmt.Sprintf("with `meridian down --data %s`", shellquote.Join(o.Folder))
+	return fmt.Sprintf("with `meridian down --data %s`", shellquote.Join(o.Dir))
 }
 
 // movePorts shifts all ports in f so that the gateway gets the given port; 0 is a no-op. It rejects

@@ -40,7 +40,7 @@ func TestChangeAddresses(t *testing.T) {
 			kmstest.OK(t, errors.Join(err, os.Remove(place), os.Rename(resolved, place)))
 		}
 
-		next := bubbletest.New(t, bubbletest.Options{Options: at, Folder: string(c.Dir)})
+		next := bubbletest.New(t, bubbletest.Options{Options: at, DataDir: string(c.Dir)})
 		next.KMS(east).Opens(blob, "before")
 		next.KMS(east).Replicate(key, next.KMS(west))
 		for range 2 { // each new leader must reach its peers

@@ -83,7 +83,7 @@ func TestCancelledDeletionSurvivesOlderBackup(t *testing.T) {
 
 				if how == "restore" {
 					restored, _ := restoreElsewhere(t, rings, older)
-					c = bubbletest.New(t, bubbletest.Options{Folder: string(restored.Dir)})
+					c = bubbletest.New(t, bubbletest.Options{DataDir: string(restored.Dir)})
 				} else {
 					must(t, c.Stop(ctx, east+"/1"))
 					must(t, second(c.RecoverRegion(ctx, east, operate.RecoverOptions{Backup: older, Keys: []string{rings}, Force: true})))
@@ -139,7 +139,7 @@ func TestPruneExpiresAncestorsFiles(t *testing.T) {
 
 		restored, _ := restoreElsewhere(t, rings, first)
 		time.Sleep(2 * time.Hour)
-		c := bubbletest.New(t, bubbletest.Options{Folder: string(restored.Dir)})
+		c := bubbletest.New(t, bubbletest.Options{DataDir: string(restored.Dir)})
 		for _, confirmed := range []bool{false, true} { // only the deletion needs a backup
 			err := c.PruneBackups(t.Context(), false, func([]operate.PrunedFile) (bool, error) { return confirmed, nil })
 			if confirmed {
@@ -207,7 +207,7 @@ func TestAdvicePrefersOwnBackup(t *testing.T) {
 			Regions: []string{east}, Nodes: 1, Schedule: operate.Schedule{BackupTo: backups, BackupKeyring: rings},
 		}})
 		restored, _ := restoreElsewhere(t, rings, backUpNow(t, original))
-		c := bubbletest.New(t, bubbletest.Options{Folder: string(restored.Dir)})
+		c := bubbletest.New(t, bubbletest.Options{DataDir: string(restored.Dir)})
 		own := backUpNow(t, c)
 		time.Sleep(time.Minute)
 		backUpNow(t, original)

@@ -156,7 +156,7 @@ func (r *recoverer) run(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		until.Past = archived.Past(ctx)
+		until.Archive = archived.Reader(ctx)
 	}
 	if err := r.rebuild(ctx, source, until); err != nil {
 		return err
@@ -232,8 +232,8 @@ func (r *recoverer) replay(s candidate, file string, o statedb.RewriteOptions) (
 		return done, err
 	}
 	defer in.Close()
-	o.Look = func(state rows.Reader) { done.Survey = backup.SurveyState(state, r.region.Name) }
-	if done.Begun, err = rebirth.Begin(in, file, s.ring, o, nil); err != nil {
+	o.Inspect = func(state rows.Reader) { done.Survey = backup.SurveyState(state, r.region.Name) }
+	if done.Prepared, err = rebirth.Prepare(in, file, s.ring, o, nil); err != nil {
 		return done, fmt.Errorf("state of %s: %w", cmp.Or(s.name, "an empty Region"), err)
 	}
 	return done, nil
@@ -325,10 +325,11 @@ func (r *recoverer) recoveredLayout(restored backup.Restored) layout.Region {
 // state.
 func (r *recoverer) keepLocalNodes(next *layout.Region) {
 	next.Nodes = nil
-	next.Awaits = slices.Clone(r.region.Awaits)
+	next.Awaited = slices.Clone(r.region.Awaited)
 	for _, n := range r.region.Nodes {
 		if n.Remote {
-			next.Awaits = append(next.Awaits, layout.Awaited{Name: n.Name, Host: n.Host(), ReadReplica: n.ReadReplica})
+			awaited := layout.Awaited{Name: n.Name, Host: n.Host(), ReadReplica: n.ReadReplica}
+			next.Awaited = append(next.Awaited, awaited)
 			r.Note("node %s will be rebuilt when its machine, %s, rejoins", n.Name, n.Host())
 			continue
 		}

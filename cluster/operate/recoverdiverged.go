@@ -57,7 +57,7 @@ func (r *recoverer) checkNotDiverged(ctx context.Context, file, snapshot string)
 func (r *recoverer) divergedFrom(
 	ctx context.Context, peer *layout.Region, records map[keyengine.Ref]*adminapi.SharedState,
 ) (diverged []keyengine.Ref) {
-	r.eachKeyOf(ctx, peer, func(ref keyengine.Ref, line adminapi.Holding) {
+	r.eachKeyOf(ctx, peer, func(ref keyengine.Ref, line adminapi.KeyListing) {
 		saved := records[ref]
 		if saved != nil && saved.Writer == peer.Name && neverWrote(line.Key.Shared, peer.Life, saved) {
 			diverged = append(diverged, ref)

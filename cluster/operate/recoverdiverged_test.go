@@ -56,7 +56,7 @@ func TestRecoverFromBackupOfClone(t *testing.T) {
 				must(t, f.c.BackupRing(west, filepath.Join(f.rings, west)))
 				must(t, f.c.Close())
 
-				f.c = bubbletest.New(t, bubbletest.Options{Folder: original})
+				f.c = bubbletest.New(t, bubbletest.Options{DataDir: original})
 				tc.inOriginal(f)
 				loseDisk(t, f.c, west+"/1")
 				if tc.wantRejected {

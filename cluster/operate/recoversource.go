@@ -225,7 +225,7 @@ func (r *recoverer) bestSurvivor(ctx context.Context) (best candidate, readable 
 			}
 			if !errors.As(err, new(goneError)) && !r.from.Force {
 				return best, 0, fmt.Errorf("node %s may be intact, but cannot be read: %w; %s, "+
-					"or use --force to give up its data", n.Name, err, cmp.Or(fileerr.Remedy(err), "remove the cause"))
+					"or use --force to give up its data", n.Name, err, cmp.Or(fileerr.Advice(err), "remove the cause"))
 			}
 			r.result.Unread = append(r.result.Unread, fmt.Sprintf("%s: %v", n.Name, err))
 			r.Note("node %s cannot be read: %v", n.Name, err)

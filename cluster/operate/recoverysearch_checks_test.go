@@ -54,7 +54,7 @@ func (s *backupSearch) checkRestores() {
 		}
 		if dir := s.restoreOne(b); !started {
 			started = true
-			must(s.t, s.decrypt(bubbletest.New(s.t, bubbletest.Options{Folder: dir}), b.keys()))
+			must(s.t, s.decrypt(bubbletest.New(s.t, bubbletest.Options{DataDir: dir}), b.keys()))
 		}
 	}
 }

@@ -42,8 +42,8 @@ func newSearchCluster(c *bubbletest.Cluster) *searchCluster {
 
 // start runs the cluster in dir, or a new one if dir is empty.
 func (s *backupSearch) start(dir string, o operate.Options) *bubbletest.Cluster {
-	smallBatches := func(c *node.Config) { c.Leaving = node.ArchivePace{Bytes: 4 << 10, Every: time.Second} }
-	return bubbletest.New(s.t, bubbletest.Options{Folder: dir, Options: o, Change: smallBatches})
+	smallBatches := func(c *node.Config) { c.ArchivePace = node.ArchivePace{Bytes: 4 << 10, Every: time.Second} }
+	return bubbletest.New(s.t, bubbletest.Options{DataDir: dir, Options: o, Change: smallBatches})
 }
 
 // createCluster starts a cluster that is unrelated to the others.

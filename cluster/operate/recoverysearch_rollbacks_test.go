@@ -179,7 +179,7 @@ func (s *rollbackSearch) restoreSomeRegions() {
 	dir := filepath.Join(nodetest.TempDir(s.t), "data")
 	_, _, err := operate.Restore(s.t.Context(), dir, o, process.Program{Network: memnet.New().Host()}, s.t.Logf)
 	must(s.t, err)
-	s.c = bubbletest.New(s.t, bubbletest.Options{Folder: dir})
+	s.c = bubbletest.New(s.t, bubbletest.Options{DataDir: dir})
 	s.takeOver(omitted)
 	enableReturnedKeys(s.t, s.c)
 	for _, key := range s.keys() {
@@ -192,7 +192,7 @@ func (s *rollbackSearch) restoreSomeRegions() {
 	must(s.t, s.c.Close())
 	copied := nodetest.TempDir(s.t) // new simulated machines cannot use the links of the old ones
 	copyTree(s.t, dir, copied)
-	s.c = bubbletest.New(s.t, bubbletest.Options{Folder: copied, Options: operate.Options{Regions: all}})
+	s.c = bubbletest.New(s.t, bubbletest.Options{DataDir: copied, Options: operate.Options{Regions: all}})
 	must(s.t, awaitConverged(s.t, s.c))
 	for _, key := range s.keys() {
 		s.replicate(key)
@@ -233,7 +233,7 @@ func (s *rollbackSearch) takeOver(lost []string) {
 		fencing, err := s.c.FenceLost(s.t.Context(), region, operate.FenceOptions{AcceptDataLoss: true})
 		must(s.t, err)
 		s.t.Logf("fence: %+v", fencing)
-		headless = append(headless, fencing.Headless...)
+		headless = append(headless, fencing.Orphans...)
 	}
 	for _, key := range s.keys() {
 		isOther := func(arn string) bool { return !strings.HasSuffix(arn, key) }

@@ -66,7 +66,7 @@ func TestImportRepairsRestoredKey(t *testing.T) {
 		if len(result[0].Lost) != 1 {
 			t.Fatalf("lost %q, want the deleted material", result[0].Lost)
 		}
-		next := bubbletest.New(t, bubbletest.Options{Folder: string(restored.Dir)})
+		next := bubbletest.New(t, bubbletest.Options{DataDir: string(restored.Dir)})
 		importMaterial(t, next, east, key)
 		next.KMS(east).Opens(blob, "imported")
 		next.Verify()

@@ -89,7 +89,7 @@ func TestRejoinReplacesObsoleteNode(t *testing.T) {
 		t.Helper()
 		updateErr := c.membership().UpdateRegion("us-east-1", func(r *layout.Region) { r.Nodes[2].ID = next })
 		waits, err := layout.ReadNode(c.Dir.Node(name))
-		waits.ID, waits.TakenBy = next, ""
+		waits.ID, waits.ClaimedBy = next, ""
 		if err := errors.Join(updateErr, err, layout.WriteNode(c.Dir.Node(name), waits)); err != nil {
 			t.Fatal(err)
 		}

@@ -65,7 +65,7 @@ func (c *Cluster) UpdateReplicationSettings(ctx context.Context, change func(*re
 			err = d.Validate()
 		}
 		if err == nil {
-			err = layout.WriteFile(c.Dir.DialsFile(), d, 0o644)
+			err = layout.WriteFile(c.Dir.ReplicationFile(), d, 0o644)
 		}
 	}
 	unlock()

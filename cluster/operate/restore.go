@@ -455,7 +455,7 @@ func (r *restorer) suggestHosts(original *layout.Cluster) {
 func awaitRemoteNodes(c *layout.Cluster, r *layout.Region) {
 	for _, n := range r.Nodes {
 		if n.Remote {
-			r.Awaits = append(r.Awaits, layout.Awaited{Name: n.Name, Host: n.Host()})
+			r.Awaited = append(r.Awaited, layout.Awaited{Name: n.Name, Host: n.Host()})
 		}
 	}
 	r.Nodes = slices.DeleteFunc(r.Nodes, func(n layout.Node) bool { return n.Remote })
@@ -504,7 +504,7 @@ func (r *restorer) restoreRegion(
 		if err != nil {
 			return err
 		}
-		o.Past = archived.Past(ctx) // an earlier restore point may need archived log records
+		o.Archive = archived.Reader(ctx) // an earlier restore point may need archived log records
 	}
 	snapshotFile := filepath.Join(filepath.Dir(string(r.staged)), region.Name)
 	restored, err := r.rings.Restore(b, snapshotFile, o)

@@ -64,7 +64,7 @@ func TestPruneLeavesRingWithoutIndex(t *testing.T) {
 		must(t, os.RemoveAll(filepath.Join(rings, east, "generations")))
 
 		restored, _ := restoreElsewhere(t, rings, first)
-		next := bubbletest.New(t, bubbletest.Options{Folder: string(restored.Dir)})
+		next := bubbletest.New(t, bubbletest.Options{DataDir: string(restored.Dir)})
 		next.KMS(east).Make(false) // the new ring now destroys the leaf of the second backup's key
 		destroyKey(t, next, east, deleted)
 		backUp(next)
@@ -75,7 +75,7 @@ func TestPruneLeavesRingWithoutIndex(t *testing.T) {
 		if len(result[0].Lost) > 0 {
 			t.Errorf("lost %q", result[0].Lost)
 		}
-		bubbletest.New(t, bubbletest.Options{Folder: string(again.Dir)}).KMS(east).Opens(blob, "only in the second backup")
+		bubbletest.New(t, bubbletest.Options{DataDir: string(again.Dir)}).KMS(east).Opens(blob, "only in the second backup")
 	})
 }
 
@@ -104,7 +104,7 @@ func TestRetainedRingAfterEmptyRecovery(t *testing.T) {
 		if len(result[0].Lost) > 0 {
 			t.Errorf("lost %q", result[0].Lost)
 		}
-		bubbletest.New(t, bubbletest.Options{Folder: string(again.Dir)}).KMS(east).Opens(blob, "single-Region")
+		bubbletest.New(t, bubbletest.Options{DataDir: string(again.Dir)}).KMS(east).Opens(blob, "single-Region")
 	})
 }
 
@@ -181,7 +181,7 @@ func TestRestoreWarnsOfOmittedReadReplicas(t *testing.T) {
 func TestRecoverUntilReadsTheArchive(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		o := operate.Options{Regions: []string{east}, Nodes: 1, Retention: operate.Retention{KeepEvents: "1d"}}
-		smallBatches := func(c *node.Config) { c.Leaving.Bytes = 1 }
+		smallBatches := func(c *node.Config) { c.ArchivePace.Bytes = 1 }
 		c := bubbletest.New(t, bubbletest.Options{Options: o, Change: smallBatches})
 		ctx, file, rings := t.Context(), filepath.Join(t.TempDir(), "backup"), t.TempDir()
 		early := c.KMS(east).Make(false)

@@ -145,7 +145,7 @@ func TestPartialRestore(t *testing.T) {
 		if lost := r.regions[0].LostKeys; !namesOnly(lost, newer) || !strings.Contains(r.notes, newer) {
 			t.Errorf("lost keys %q, want %s; notes:\n%s", lost, newer, r.notes)
 		}
-		restored := bubbletest.New(t, bubbletest.Options{Folder: string(r.cluster.Dir)}).KMS(east)
+		restored := bubbletest.New(t, bubbletest.Options{DataDir: string(r.cluster.Dir)}).KMS(east)
 		restored.Opens(blob, "older")
 		restored.Opens(restored.Seal(restored.Make(false), "new"), "new")
 

@@ -23,7 +23,7 @@ func (c *Cluster) LostPolicy(ctx context.Context, region string, key keyengine.R
 	if !ok || r.Life <= 1 {
 		return false
 	}
-	c.eachKeyOf(ctx, r, func(ref keyengine.Ref, line adminapi.Holding) {
+	c.eachKeyOf(ctx, r, func(ref keyengine.Ref, line adminapi.KeyListing) {
 		lost = lost || (ref == key && line.ReturnedAt != 0)
 	})
 	return lost

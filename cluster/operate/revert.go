@@ -147,7 +147,7 @@ func (c *Cluster) revertFile(ctx context.Context, u *undo, name string) error {
 	switch {
 	case err == nil && existed && bytes.Equal(now, text):
 		return nil
-	case path == c.Dir.DialsFile() && u.running: // running nodes accept only a higher version
+	case path == c.Dir.ReplicationFile() && u.running: // running nodes accept only a higher version
 		var before replication.Settings
 		if existed {
 			if err := json.Unmarshal(text, &before); err != nil {

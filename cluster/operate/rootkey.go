@@ -122,7 +122,7 @@ func (c *Cluster) Unseal(ctx context.Context, s rootlock.Secrets, names ...strin
 	g, ctx := errgroup.WithContext(ctx)
 	for _, name := range opened {
 		g.Go(func() error {
-			if err := c.unsealer(name).Give(ctx, s); err != nil {
+			if err := c.unsealer(name).Send(ctx, s); err != nil {
 				return fmt.Errorf("node %s stays sealed: %w", name, err)
 			}
 			return nil

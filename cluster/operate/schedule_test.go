@@ -62,7 +62,7 @@ func TestScheduledBackups(t *testing.T) {
 		if was := c.File.Regions[1]; again.File.Regions[0].Port != was.Port || len(again.File.Regions[0].Nodes) != 1 {
 			t.Errorf("restored %+v, it was %+v", again.File.Regions[0], was)
 		}
-		bubbletest.New(t, bubbletest.Options{Folder: string(again.Dir)}).KMS(west).Opens(blob, "kept")
+		bubbletest.New(t, bubbletest.Options{DataDir: string(again.Dir)}).KMS(west).Opens(blob, "kept")
 
 		must(t, os.Remove(filepath.Join(to, east+".mine")))
 		later := c.KMS(east).Seal(c.KMS(east).Make(false), "later")
@@ -71,7 +71,7 @@ func TestScheduledBackups(t *testing.T) {
 		all, _, err := operate.Restore(ctx, filepath.Join(safe, "all"), operate.RestoreOptions{Backups: []string{to + "/"}, Keys: []string{filepath.Join(safe, "rings")}},
 			process.Program{Network: memnet.New().Host()}, t.Logf)
 		must(t, err)
-		bubbletest.New(t, bubbletest.Options{Folder: string(all.Dir)}).KMS(east).Opens(later, "later")
+		bubbletest.New(t, bubbletest.Options{DataDir: string(all.Dir)}).KMS(east).Opens(later, "later")
 	})
 }
 

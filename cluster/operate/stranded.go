@@ -82,7 +82,7 @@ func (s *promotionSurvey) omits(k adminapi.KeyState) bool {
 		return false
 	}
 	m := memberIn(s.promoted.Shared, k.Region)
-	isRecreated := m.Gone && !m.Fenced && timeline.Older(m.Inc, k.Own.Inc)
+	isRecreated := m.Gone && !m.Fenced && timeline.Older(m.Incarnation, k.Own.Incarnation)
 	return m.Region == "" || isRecreated
 }
 

@@ -165,8 +165,8 @@ func TestIncompleteReplicaReachesOldPrimary(t *testing.T) {
 
 				fencing, err := p.c.FenceLost(ctx, west, operate.FenceOptions{})
 				must(p.t, err)
-				if arn := "arn:aws:kms:us-east-1:000000000000:key/" + p.key; !slices.Contains(fencing.Headless, arn) {
-					p.t.Errorf("fence lists %q as keys without a primary, want also %s", fencing.Headless, arn)
+				if arn := "arn:aws:kms:us-east-1:000000000000:key/" + p.key; !slices.Contains(fencing.Orphans, arn) {
+					p.t.Errorf("fence lists %q as keys without a primary, want also %s", fencing.Orphans, arn)
 				}
 				must(p.t, second(p.c.ForcePromote(ctx, client.KeyName{ID: p.key}, east, false)))
 				p.c.KMS(thirdRegion).Await(p.key, types.KeyStateEnabled)

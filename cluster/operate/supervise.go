@@ -71,7 +71,7 @@ func (c *Cluster) Maintain(ctx context.Context) {
 	var tasks sync.WaitGroup
 	tasks.Go(func() { c.runBackups(ctx) })
 	// The others poll for nodes that started without a command of this process.
-	if c.Program.Keeper == nil || !nodenet.Supports(c.snapshot()) {
+	if c.Program.Runner == nil || !nodenet.Supports(c.snapshot()) {
 		tasks.Go(func() { c.runClockSync(ctx) })
 		tasks.Go(func() { c.runRemoteSync(ctx) })
 		tasks.Go(func() { c.runAdmission(ctx) })

@@ -98,7 +98,7 @@ func TestClockWaitsForRegionOnOtherMachine(t *testing.T) {
 		must(t, c.EndNode(ctx, east+"/1", true))
 		wantError(t, second(c.FenceLost(ctx, west, operate.FenceOptions{})), operate.ErrUnknown, east)
 		must(t, c.Start(ctx, east+"/1"))
-		wantError(t, c.AdvanceClock(ctx, day, ignoreDueEvent), operate.ErrAway)
+		wantError(t, c.AdvanceClock(ctx, day, ignoreDueEvent), operate.ErrRegionUnreachable)
 		wantOffset(reached + day)
 	})
 }

@@ -89,7 +89,7 @@ var ErrIncomplete = errors.New("some Regions are unavailable")
 // for the other Regions and returns ErrIncomplete with repair advice. It fails as soon as the supervisor has
 // exited, or the gateway keeps exiting.
 func (c *Cluster) AwaitReady(ctx context.Context) error {
-	if c.Program.Keeper != nil { // one process holds the ports from now on, and may outlive many clusters
+	if c.Program.Runner != nil { // one process holds the ports from now on, and may outlive many clusters
 		defer c.claim.release()
 	}
 	lastMessage := ""
@@ -134,7 +134,7 @@ func (c *Cluster) checkSupervision(earlier startfail.Failure) error {
 		}
 		return fmt.Errorf("the supervisor exited%s:\n%s", c.diskHint(), supervisor.LogTail())
 	}
-	if c.Program.Keeper != nil { // a single process reports its gateway's error itself
+	if c.Program.Runner != nil { // a single process reports its gateway's error itself
 		return nil
 	}
 
@@ -233,7 +233,7 @@ func (c *Cluster) levelUpgradePending(ctx context.Context, regions []string) boo
 		}
 		statuses := c.Client().Statuses(ctx, &r)
 		for _, s := range statuses {
-			if s.KnownLevel <= s.FeatureLevel {
+			if s.SupportedLevel <= s.FeatureLevel {
 				return false
 			}
 		}
@@ -290,7 +290,7 @@ func (c *Cluster) nodeFailed(name string) bool {
 // spawnFailure returns why the supervisor could not create a node's process, or "" if it could, or if a command has
 // started the node since.
 func (c *Cluster) spawnFailure(name string) string {
-	if c.Program.Keeper != nil || c.node(name).Holder() != 0 {
+	if c.Program.Runner != nil || c.node(name).Holder() != 0 {
 		return ""
 	}
 	return startfail.NodeCause(c.Dir, name)

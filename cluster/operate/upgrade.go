@@ -47,7 +47,7 @@ func (c *Cluster) upgradeSupervisor(ctx context.Context) error {
 		return nil
 	}
 	info, _ := process.Inspect(old.PID)
-	detached := !old.Shared && slices.Index(info.Args, "supervise") == 1
+	detached := !old.WholeCluster && slices.Index(info.Args, "supervise") == 1
 	stopped := func(name string) bool { return !c.node(name).Alive() }
 	if !detached || slices.ContainsFunc(c.snapshot().LocalNodes(), stopped) {
 		return nil

@@ -17,10 +17,10 @@ type Counters struct{}
 
 // Event types of the Counters domain. Each event body is the name of a counter or secret.
 const (
-	Add    uint16 = 1 // increments the named counter
-	Drop   uint16 = 2 // deletes the named counter
-	Demand uint16 = 3
-	Forget uint16 = 4 // clears that requirement and deletes the secret
+	Add           uint16 = 1 // increments the named counter
+	Drop          uint16 = 2 // deletes the named counter
+	RequireSecret uint16 = 3
+	DeleteSecret  uint16 = 4 // clears that requirement and deletes the secret
 )
 
 // Event returns a Counters event of the given type for the named counter or secret.
@@ -94,7 +94,7 @@ func (Counters) Decode(record []byte) (*eventlog.Record, error) {
 	}
 	for i, e := range r.Events {
 		var name string
-		if e.Type < Add || e.Type > Forget || e.Version != 1 {
+		if e.Type < Add || e.Type > DeleteSecret || e.Version != 1 {
 			return nil, fmt.Errorf("event %d: unknown type %d, version %d", i, e.Type, e.Version)
 		}
 		if err := canonical.Unmarshal(e.Body, &name); err != nil {
@@ -120,9 +120,9 @@ func (Counters) Evolve(w rows.Writer, _ uint64, r *eventlog.Record) error {
 		case Drop:
 			w.Delete(counterKey(name))
 			w.Delete([]byte("o/" + name))
-		case Demand:
+		case RequireSecret:
 			w.Put(demandKey(name), []byte{})
-		case Forget:
+		case DeleteSecret:
 			id := SecretID(name)
 			w.Delete(demandKey(name))
 			w.Delete(append([]byte("m/"), id[:]...))

@@ -6,7 +6,7 @@
 // timers.
 //
 // Call [New], elect a leader with [Group.Elect], and append through that node. The methods of
-// [Group] inject specific faults, and [Group.Chaos] injects random ones.
+// [Group] inject specific faults, and [Group.FailRandomly] injects random ones.
 //
 // The package starts no goroutines: each call returns after the state machines have applied its
 // entries.

@@ -119,9 +119,9 @@ func (g *Group) announceLeader() {
 	}
 }
 
-// Cut isolates node i from the others. A partitioned leader keeps reporting itself as leader
+// Partition isolates node i from the others. A partitioned leader keeps reporting itself as leader
 // until it is healed or tries to append. No successor is chosen until Elect is called.
-func (g *Group) Cut(i int) {
+func (g *Group) Partition(i int) {
 	defer g.lock()()
 	g.nodes[i].partitioned = true
 	if g.leader == i {
@@ -138,9 +138,9 @@ func (g *Group) Heal(i int) {
 	g.announceLeader()
 }
 
-// Hold stops node i from applying entries, simulating a lagging follower. It panics if i is the
+// PauseApply stops node i from applying entries, simulating a lagging follower. It panics if i is the
 // leader, which must apply an entry before Append returns.
-func (g *Group) Hold(i int) {
+func (g *Group) PauseApply(i int) {
 	defer g.lock()()
 	if g.leader == i {
 		panic("memlog: Hold called on the leader")
@@ -148,8 +148,8 @@ func (g *Group) Hold(i int) {
 	g.nodes[i].applyPaused = true
 }
 
-// Release undoes PauseApply: node i applies its backlog of entries.
-func (g *Group) Release(i int) {
+// ResumeApply undoes PauseApply: node i applies its backlog of entries.
+func (g *Group) ResumeApply(i int) {
 	defer g.lock()()
 	g.nodes[i].applyPaused = false
 	g.catchUp(g.nodes[i])

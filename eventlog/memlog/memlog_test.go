@@ -51,7 +51,7 @@ func (c *cluster) Nodes() (nodes []logtest.Node) {
 }
 
 func (c *cluster) Isolate(i int) {
-	c.Cut(i)
+	c.Partition(i)
 	if c.Leader() < 0 {
 		c.Elect((i + 1) % len(c.stores))
 	}
@@ -84,15 +84,15 @@ func TestOutcomes(t *testing.T) {
 		leads     bool
 	}{
 		{memlog.Done, nil, 1, 1, true},
-		{memlog.Refused, eventlog.ErrNotLeader, 0, 0, false},
+		{memlog.NotLeader, eventlog.ErrNotLeader, 0, 0, false},
 		{memlog.LostEntry, eventlog.ErrUnknown, 0, 0, false},
 		{memlog.LostReply, eventlog.ErrUnknown, 1, 1, false},
-		{memlog.Late, eventlog.ErrUnknown, 0, 1, false},
+		{memlog.LateCommit, eventlog.ErrUnknown, 0, 1, false},
 		{memlog.NewTerm, eventlog.ErrStale, 0, 0, true},
 	} {
 		g := newCluster(t)
 		log := g.Node(0)
-		g.Next(c.outcome)
+		g.QueueOutcomes(c.outcome)
 		_, err := log.Append(t.Context(), logtest.AddTo(log.Leadership().Term, "a"))
 		if !errors.Is(err, c.err) {
 			t.Errorf("outcome %d: %v, want %v", c.outcome, err, c.err)
@@ -115,7 +115,7 @@ func TestOutcomes(t *testing.T) {
 func TestHold(t *testing.T) {
 	g := newCluster(t)
 	defer g.Close()
-	g.Hold(2)
+	g.PauseApply(2)
 	log := g.Node(0)
 	if _, err := log.Append(t.Context(), logtest.AddTo(log.Leadership().Term, "a")); err != nil {
 		t.Fatal(err)
@@ -123,7 +123,7 @@ func TestHold(t *testing.T) {
 	if got := logtest.Count(g.stores[2], "a"); got != 0 {
 		t.Errorf("held node's counter = %d, want 0", got)
 	}
-	g.Release(2)
+	g.ResumeApply(2)
 	if got := logtest.Count(g.stores[2], "a"); got != 1 {
 		t.Errorf("released node's counter = %d, want 1", got)
 	}
@@ -135,7 +135,7 @@ func TestChaos(t *testing.T) {
 	for seed := range uint64(20) {
 		g := newCluster(t)
 		source := rand.New(rand.NewPCG(seed, 1))
-		g.Chaos(source, 0.3)
+		g.FailRandomly(source, 0.3)
 		var acked, tried uint64
 		for range 200 {
 			if g.Leader() < 0 {
@@ -150,7 +150,7 @@ func TestChaos(t *testing.T) {
 				tried++
 			}
 		}
-		g.Chaos(nil, 0)
+		g.FailRandomly(nil, 0)
 		g.Elect(0)
 		got := logtest.Count(g.stores[0], "a")
 		if got < acked || got > tried {

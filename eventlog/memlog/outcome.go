@@ -11,24 +11,24 @@ type Outcome int
 
 // Possible outcomes of an Append.
 const (
-	Done      Outcome = iota // the entry is committed and Append succeeds
-	Refused                  // ErrNotLeader: the leader is deposed before appending
-	LostEntry                // ErrUnknown: the entry is lost and the leader is deposed
-	LostReply                // ErrUnknown: the entry is committed and the leader is deposed
-	Late                     // ErrUnknown: the entry commits at the next election
-	NewTerm                  // ErrStale: the leader is re-elected after building the record
+	Done       Outcome = iota // the entry is committed and Append succeeds
+	NotLeader                 // ErrNotLeader: the leader is deposed before appending
+	LostEntry                 // ErrUnknown: the entry is lost and the leader is deposed
+	LostReply                 // ErrUnknown: the entry is committed and the leader is deposed
+	LateCommit                // ErrUnknown: the entry commits at the next election
+	NewTerm                   // ErrStale: the leader is re-elected after building the record
 	numOutcomes
 )
 
-// Next queues outcomes for the leader's upcoming appends, in order.
-func (g *Group) Next(outcomes ...Outcome) {
+// QueueOutcomes queues outcomes for the leader's upcoming appends, in order.
+func (g *Group) QueueOutcomes(outcomes ...Outcome) {
 	defer g.lock()()
 	g.next = append(g.next, outcomes...)
 }
 
-// Chaos makes each append fail with the given probability, unless QueueOutcomes has queued an outcome for
+// FailRandomly makes each append fail with the given probability, unless QueueOutcomes has queued an outcome for
 // it. Most failures depose the leader, so the test must call Elect. A nil source disables chaos.
-func (g *Group) Chaos(source *rand.Rand, probability float64) {
+func (g *Group) FailRandomly(source *rand.Rand, probability float64) {
 	defer g.lock()()
 	g.chaos, g.rate = source, probability
 }
@@ -40,7 +40,7 @@ func (g *Group) outcome() Outcome {
 		return o
 	}
 	if g.chaos != nil && g.chaos.Float64() < g.rate {
-		return Refused + Outcome(g.chaos.IntN(int(numOutcomes-Refused)))
+		return NotLeader + Outcome(g.chaos.IntN(int(numOutcomes-NotLeader)))
 	}
 	return Done
 }
@@ -54,14 +54,14 @@ func (g *Group) applyOutcome(o Outcome, entry []byte) (eventlog.Position, error)
 		return none, err
 	}
 	switch o {
-	case Refused:
+	case NotLeader:
 		return lose(eventlog.ErrNotLeader)
 	case LostEntry:
 		return lose(eventlog.ErrUnknown)
 	case LostReply:
 		g.commit(g.term, entry)
 		return lose(eventlog.ErrUnknown)
-	case Late:
+	case LateCommit:
 		g.lateCommits = append(g.lateCommits, eventlog.Entry{Term: g.term, Data: entry})
 		return lose(eventlog.ErrUnknown)
 	case NewTerm:

@@ -50,7 +50,7 @@ func (l *Log) voters() []Member {
 // resolveAddrs updates members in place with their current addresses.
 func (l *Log) resolveAddrs(members []Member) []Member {
 	for i, m := range members {
-		members[i].Addr = string(l.cfg.Where.resolve(raft.ServerID(m.ID), raft.ServerAddress(m.Addr)))
+		members[i].Addr = string(l.cfg.Resolver.resolve(raft.ServerID(m.ID), raft.ServerAddress(m.Addr)))
 	}
 	return members
 }

@@ -27,16 +27,16 @@ type Stats struct {
 	Applied uint64 // highest index passed to the state machine
 	// SinceContact is the time since the last contact with a leader, or 0 on the leader itself.
 	SinceContact time.Duration
-	Heard        bool // this node is the leader or has had contact with one
+	HadContact   bool // this node is the leader or has had contact with one
 	Voters       int
 	Nonvoters    int
 
-	Elections      uint64 // elections started by this node
-	LeaderChanges  uint64 // leader changes observed by this node
-	SnapshotsMade  uint64
-	SnapshotsTaken uint64
-	InFlight       int // appends in progress
-	RecentTerms    int // new terms that this node has seen in the last minute
+	Elections          uint64 // elections started by this node
+	LeaderChanges      uint64 // leader changes observed by this node
+	SnapshotsCreated   uint64
+	SnapshotsInstalled uint64
+	InFlight           int // appends in progress
+	RecentTerms        int // new terms that this node has seen in the last minute
 }
 
 // counters holds the cumulative counts reported in Stats.
@@ -92,28 +92,28 @@ func (c *counters) observe(o *raft.Observation) {
 // Stats returns the current Raft metrics.
 func (l *Log) Stats() Stats {
 	s := Stats{
-		Role:           RoleNone,
-		Term:           l.raft.CurrentTerm(),
-		Last:           l.raft.LastIndex(),
-		Commit:         l.raft.CommitIndex(),
-		Applied:        l.raft.AppliedIndex(),
-		Elections:      l.counters.elections.Load(),
-		LeaderChanges:  l.counters.leaders.Load(),
-		SnapshotsMade:  l.counters.snapshotsCreated.Load(),
-		SnapshotsTaken: l.counters.snapshotsInstalled.Load(),
-		InFlight:       len(l.appendSem),
-		RecentTerms:    l.counters.terms.count(),
+		Role:               RoleNone,
+		Term:               l.raft.CurrentTerm(),
+		Last:               l.raft.LastIndex(),
+		Commit:             l.raft.CommitIndex(),
+		Applied:            l.raft.AppliedIndex(),
+		Elections:          l.counters.elections.Load(),
+		LeaderChanges:      l.counters.leaders.Load(),
+		SnapshotsCreated:   l.counters.snapshotsCreated.Load(),
+		SnapshotsInstalled: l.counters.snapshotsInstalled.Load(),
+		InFlight:           len(l.appendSem),
+		RecentTerms:        l.counters.terms.count(),
 	}
 	switch l.raft.State() {
 	case raft.Leader:
-		s.Role, s.Heard = RoleLeader, true
+		s.Role, s.HadContact = RoleLeader, true
 	case raft.Follower:
 		s.Role = RoleFollower
 	case raft.Candidate:
 		s.Role = RoleCandidate
 	}
 	if at := l.raft.LastContact(); s.Role != RoleLeader && !at.IsZero() {
-		s.SinceContact, s.Heard = time.Since(at), true
+		s.SinceContact, s.HadContact = time.Since(at), true
 	}
 	for _, member := range l.raft.GetConfiguration().Configuration().Servers { // latest configuration; does not block
 		if member.Suffrage == raft.Voter {

@@ -34,10 +34,10 @@ var causes = []struct {
 }
 
 // Inaccessible reports whether err comes from the machine, and not from what a file or directory contains.
-func Inaccessible(err error) bool { return Remedy(err) != "" }
+func Inaccessible(err error) bool { return Advice(err) != "" }
 
-// Remedy returns what to do about err, or "" unless err is [Inaccessible].
-func Remedy(err error) string {
+// Advice returns what to do about err, or "" unless err is [Inaccessible].
+func Advice(err error) string {
 	if err == nil {
 		return ""
 	}

@@ -26,7 +26,7 @@ func TestAdvice(t *testing.T) {
 		{errors.New("L0: 000004: " + open(syscall.EMFILE).Error()), "ulimit"},
 		{errors.Join(open(syscall.ENOENT), open(syscall.EIO)), "disk"},
 	} {
-		if got := Remedy(tc.err); !strings.Contains(got, tc.want) || Inaccessible(tc.err) != (tc.want != "") {
+		if got := Advice(tc.err); !strings.Contains(got, tc.want) || Inaccessible(tc.err) != (tc.want != "") {
 			t.Errorf("%v: got the remedy %q, want %q", tc.err, got, tc.want)
 		}
 	}

@@ -27,7 +27,7 @@ func TestIgnoresModes(t *testing.T) {
 }
 
 func TestAdviceWithoutModesIsAnotherDirectory(t *testing.T) {
-	got := Remedy(fmt.Errorf("%w: %w", fs.ErrPermission, ErrNoModes))
+	got := Advice(fmt.Errorf("%w: %w", fs.ErrPermission, ErrNoModes))
 	if !strings.Contains(got, "--data") {
 		t.Errorf("Remedy = %q, want advice to use --data", got)
 	}

@@ -1,6 +1,6 @@
 // Package scratch creates temporary files and directories that are cleaned up even after a crash.
 //
-//	dir, remove, err := scratch.Folder(parent, ".state-")
+//	dir, remove, err := scratch.Dir(parent, ".state-")
 //	defer remove()
 //
 // Each one is protected by a file lock, which the kernel releases when the process dies. The next
@@ -17,13 +17,13 @@ import (
 	"syscall"
 )
 
-// Folder creates and locks a temporary directory in parent whose name starts with prefix.
-func Folder(parent, prefix string) (path string, remove func() error, err error) {
+// Dir creates and locks a temporary directory in parent whose name starts with prefix.
+func Dir(parent, prefix string) (path string, remove func() error, err error) {
 	for err = Sweep(parent, prefix); err == nil; {
 		if path, err = os.MkdirTemp(parent, prefix); err != nil {
 			break
 		}
-		release, holdErr := Hold(path)
+		release, holdErr := Lock(path)
 		if holdErr == nil {
 			return path, func() error { return errors.Join(os.RemoveAll(path), release()) }, nil
 		}
@@ -56,16 +56,16 @@ func Sweep(parent, prefix string) error {
 			continue
 		}
 		path := filepath.Join(parent, e.Name())
-		if release, holdErr := Hold(path); holdErr == nil {
+		if release, holdErr := Lock(path); holdErr == nil {
 			err = errors.Join(err, os.RemoveAll(path), release())
 		}
 	}
 	return err
 }
 
-// Hold locks a file or directory so that Sweep skips it until release is called. It fails if the
+// Lock locks a file or directory so that Sweep skips it until release is called. It fails if the
 // path is already locked or no longer exists.
-func Hold(path string) (release func() error, err error) {
+func Lock(path string) (release func() error, err error) {
 	f, err := os.Open(path)
 	if err != nil {
 		return nil, err

@@ -23,9 +23,9 @@ func TestSweep(t *testing.T) {
 	for _, path := range []string{left, held, other} {
 		ok(t, os.MkdirAll(filepath.Join(path, "full"), 0o700))
 	}
-	release, err := scratch.Hold(held)
+	release, err := scratch.Lock(held)
 	ok(t, err)
-	dir, remove, err := scratch.Folder(parent, ".x-")
+	dir, remove, err := scratch.Dir(parent, ".x-")
 	ok(t, err)
 	for path, want := range map[string]bool{left: false, held: true, other: true, dir: true} {
 		if _, err := os.Stat(path); (err == nil) != want {
@@ -51,7 +51,7 @@ func TestConcurrentSweeps(t *testing.T) {
 	for range 8 {
 		all.Go(func() {
 			for range 50 {
-				dir, remove, err := scratch.Folder(parent, ".x-")
+				dir, remove, err := scratch.Dir(parent, ".x-")
 				ok(t, err)
 				f, err := scratch.File(parent, ".x-")
 				if err != nil {

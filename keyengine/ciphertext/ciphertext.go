@@ -54,10 +54,10 @@ const (
 	// AES256GCM encrypts with AES-256-GCM under a per-message key derived from the key material and
 	// the salt.
 	AES256GCM Algorithm = 1
-	// Stored marks a blob whose Sealed bytes were encrypted by a custom key store (CloudHSM or an
+	// CustomStore marks a blob whose Sealed bytes were encrypted by a custom key store (CloudHSM or an
 	// external key store). If the Region first encrypted the data with AES256GCM (double
 	// encryption), the salt and IV belong to that inner layer. Otherwise they are zero.
-	Stored Algorithm = 2
+	CustomStore Algorithm = 2
 )
 
 // ErrMalformed is the only error that Parse returns. Clients see it as InvalidCiphertextException,
@@ -132,7 +132,7 @@ func Parse(b []byte) (*Blob, error) {
 	copy(blob.IV[:], r.take(IVBytes))
 	blob.Sealed = r.rest
 	switch {
-	case r.short, len(blob.Sealed) < TagBytes, blob.Algorithm != AES256GCM && blob.Algorithm != Stored,
+	case r.short, len(blob.Sealed) < TagBytes, blob.Algorithm != AES256GCM && blob.Algorithm != CustomStore,
 		!arn.ValidAccount(blob.Key.Account), !arn.ValidKeyID(blob.Key.KeyID):
 		return nil, ErrMalformed
 	}

@@ -20,7 +20,7 @@ func primaryIn(state State) *MemberState {
 			Materials: []Material{{ID: material("m1"), Number: 1}}, Current: material("m1"),
 		},
 	}
-	l.View = []Status{{From: "B", Inc: Version{Epoch: 1, Seq: 1}, SV: 1, State: Enabled, Complete: true, Applied: l.Shared.Version, Held: l.Held}}
+	l.Statuses = []Status{{From: "B", Inc: Version{Epoch: 1, Seq: 1}, SV: 1, State: Enabled, Complete: true, Applied: l.Shared.Version, Held: l.Held}}
 	return l
 }
 
@@ -94,14 +94,14 @@ func TestStates(t *testing.T) {
 // TestDecideDoesNotModifyState runs commands that change each slice of a member's state and checks
 // that the original is untouched.
 func TestDecideDoesNotModifyState(t *testing.T) {
-	received := ReceiveStatus{Status: Status{From: "B", Inc: Version{Epoch: 1, Seq: 1}, SV: 2, State: Deleted, Applied: Version{Epoch: 1, Seq: 2}, Held: []MaterialID{material("m3")}}, Carried: []MaterialID{material("m3")}}
+	received := ReceiveStatus{Status: Status{From: "B", Inc: Version{Epoch: 1, Seq: 1}, SV: 2, State: Deleted, Applied: Version{Epoch: 1, Seq: 2}, Held: []MaterialID{material("m3")}}, Materials: []MaterialID{material("m3")}}
 	for _, c := range []Command{
 		Replicate{To: "C"}, Replicate{To: "0"}, Rotate{Material: material("m2")}, FenceLost{Region: "B"}, received,
 	} {
 		l, same := primaryIn(Enabled), primaryIn(Enabled)
 		l.Shared.Materials = append(make([]Material, 0, 8), l.Shared.Materials...) // spare capacity exposes in-place appends
 		l.Shared.Members = append(make([]Member, 0, 8), l.Shared.Members...)
-		l.View = append(make([]Status, 0, 8), l.View...)
+		l.Statuses = append(make([]Status, 0, 8), l.Statuses...)
 		l.Held = append(make([]MaterialID, 0, 8), l.Held...)
 		events, err := Decide(Env{Region: "A", HandoffTimeout: 1}, l, c)
 		if err != nil || len(events) == 0 {

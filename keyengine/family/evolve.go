@@ -18,7 +18,7 @@ func Evolve(region string, l *MemberState, e Event) {
 	}
 	switch e := e.(type) {
 	case StatusReceived:
-		l.View = withStatus(l.View, e.Status)
+		l.Statuses = withStatus(l.Statuses, e.Status)
 	case RecordAccepted:
 		replaceRecord(region, l, e.Record, e.Signature, e.Certificates)
 	case ReplicaCreated:
@@ -91,7 +91,7 @@ func evolvePrimary(region string, local *MemberState, e Event) {
 	case HandoffAborted:
 		local.Updating, local.HandoffAt = false, 0
 	case PrimaryRelinquished: // the role is offered; the key stays Updating until the target has taken it
-		local.View = nil
+		local.Statuses = nil
 		local.HandoffAt = 0
 		local.Certificates = withCertificates(local.Certificates, []Certificate{e.Certificate})
 	case PrimaryTaken: // this Region accepted the role that the old primary offered
@@ -149,14 +149,14 @@ func clearRecovery(l *MemberState) {
 // handoff, and has no status reports from its replicas yet.
 func clearHandoff(l *MemberState) {
 	l.Updating, l.Ready = false, 0
-	l.View = nil
+	l.Statuses = nil
 }
 
 // replaceRecord stores a received key record. If the record names another Region as primary, it
 // also discards the replicas' status reports and the handoff timer, which only a primary uses.
 func replaceRecord(region string, l *MemberState, r Record, signature []byte, certificates []Certificate) {
 	if r.Primary != region {
-		l.View, l.HandoffAt = nil, 0
+		l.Statuses, l.HandoffAt = nil, 0
 	}
 	l.Shared, l.Signature = r, signature
 	l.Certificates = withCertificates(l.Certificates, certificates)

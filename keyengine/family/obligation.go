@@ -10,14 +10,14 @@ type MessageKind uint8
 const (
 	SendRecord MessageKind = iota + 1
 	SendStatus
-	SendQuestion
+	SendQuery
 )
 
 // Obligation is a message that a Region must keep resending to Region To until a change in the
 // key's state makes it unnecessary.
 type Obligation struct {
 	To   string
-	What MessageKind
+	Kind MessageKind
 }
 
 // Obligations returns the replication messages that region must keep sending for the key whose
@@ -42,7 +42,7 @@ func Obligations(region string, l *MemberState) []Obligation {
 	var out []Obligation
 	for i := range l.Shared.Members {
 		if m := &l.Shared.Members[i]; m.Region != region && needsRecord(l, m) {
-			out = append(out, Obligation{To: m.Region, What: SendRecord})
+			out = append(out, Obligation{To: m.Region, Kind: SendRecord})
 		}
 	}
 	return out
@@ -53,7 +53,7 @@ func Obligations(region string, l *MemberState) []Obligation {
 func recoveryQueries(l *MemberState) []Obligation {
 	var out []Obligation
 	for _, region := range l.Awaits {
-		out = append(out, Obligation{To: region, What: SendQuestion})
+		out = append(out, Obligation{To: region, Kind: SendQuery})
 	}
 	return out
 }
@@ -97,13 +97,13 @@ func needsRecord(l *MemberState, m *Member) bool {
 func memberObligations(region string, l *MemberState) []Obligation {
 	var out []Obligation
 	if l.Shared.Writer != l.Shared.Primary {
-		out = append(out, Obligation{To: l.Shared.Primary, What: SendRecord})
+		out = append(out, Obligation{To: l.Shared.Primary, Kind: SendRecord})
 	}
 	// Report to the primary if it must add key material held here to the record (rule R11), or list
 	// this replica again (rule R16).
 	fenced := l.Live() && !l.Shared.Lists(region, l.Inc)
 	if !listsAll(l.Shared.Materials, l.Held) || fenced {
-		out = append(out, Obligation{To: l.Shared.Primary, What: SendStatus})
+		out = append(out, Obligation{To: l.Shared.Primary, Kind: SendStatus})
 	}
 	return out
 }
@@ -135,7 +135,7 @@ func MaterialsToSend(region string, l *MemberState, o Obligation) []MaterialID {
 	if l.Shared.External() {
 		return nil
 	}
-	if o.What == SendStatus {
+	if o.Kind == SendStatus {
 		return l.unlistedMaterials()
 	}
 	m := l.Shared.member(o.To)

@@ -71,7 +71,7 @@ func (d *decision) acceptRecord(c *ReceiveRecord) {
 	} else {
 		d.emitAccepted(c)
 	}
-	d.importMaterials(d.admissibleMaterials(c.From, r, c.Carried))
+	d.importMaterials(d.admissibleMaterials(c.From, r, c.Materials))
 	if d.local.Shared.External() {
 		d.reconcileImports(wasUsable)
 	}

@@ -246,7 +246,7 @@ func (s *fixture) send(from, to, kind string, options []string) {
 	case "record":
 		c := ReceiveRecord{From: from, Record: l.Shared, Certificates: l.Certificates}
 		if !slices.Contains(options, "bare") {
-			c.Carried = MaterialsToSend(from, l, Obligation{To: to, What: SendRecord})
+			c.Materials = MaterialsToSend(from, l, Obligation{To: to, Kind: SendRecord})
 		}
 		if slices.Contains(options, "refuse") {
 			c.RejectReason = "quota exceeded"
@@ -255,7 +255,7 @@ func (s *fixture) send(from, to, kind string, options []string) {
 	case "status":
 		c := ReceiveStatus{Status: StatusOf(from, l)}
 		if !slices.Contains(options, "bare") {
-			c.Carried = MaterialsToSend(from, l, Obligation{To: to, What: SendStatus})
+			c.Materials = MaterialsToSend(from, l, Obligation{To: to, Kind: SendStatus})
 		}
 		x.command = c
 	}
@@ -332,7 +332,7 @@ func (s *fixture) printObligations() {
 	nothing := true
 	for _, name := range names {
 		for _, o := range Obligations(name, s.regions[name]) {
-			kind := map[MessageKind]string{SendRecord: "record", SendStatus: "status", SendQuestion: "question"}[o.What]
+			kind := map[MessageKind]string{SendRecord: "record", SendStatus: "status", SendQuery: "question"}[o.Kind]
 			s.printf("%s must send %s its %s with%s", name, o.To, kind, shortIDs(MaterialsToSend(name, s.regions[name], o)))
 			nothing = false
 		}

@@ -119,9 +119,9 @@ func withImport(imports []Import, m Import) []Import {
 // status returns the last status report received from the replica in Region from, or nil. Callers
 // must not modify it.
 func (l *MemberState) status(from string) *Status {
-	for i := range l.View {
-		if l.View[i].From == from {
-			return &l.View[i]
+	for i := range l.Statuses {
+		if l.Statuses[i].From == from {
+			return &l.Statuses[i]
 		}
 	}
 	return nil

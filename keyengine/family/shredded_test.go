@@ -61,7 +61,7 @@ func (s *shreddedFixture) query(from, to string, delivers bool) {
 			response.Undelivered = response.Held
 		}
 	}
-	s.apply(from, ReceiveRecord{From: to, Record: peer.Shared, Certificates: peer.Certificates, Carried: carried})
+	s.apply(from, ReceiveRecord{From: to, Record: peer.Shared, Certificates: peer.Certificates, Materials: carried})
 	s.apply(from, response)
 	if len(carried) > 0 && has(requester.Held, m2) {
 		s.stores[from] = true

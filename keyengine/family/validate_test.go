@@ -82,7 +82,7 @@ func FuzzReceive(f *testing.F) {
 			}
 		},
 	} {
-		s := primaryIn(Enabled).View[0]
+		s := primaryIn(Enabled).Statuses[0]
 		s.SV++
 		corrupt(&s)
 		f.Add([]byte(nil), canonical.Marshal(s), byte(1))
@@ -97,11 +97,11 @@ func FuzzReceive(f *testing.F) {
 		var commands []Command
 		var r Record
 		if canonical.Unmarshal(record, &r) == nil && r.Validate() == nil {
-			commands = append(commands, ReceiveRecord{Record: r, Carried: ids(r.Materials)})
+			commands = append(commands, ReceiveRecord{Record: r, Materials: ids(r.Materials)})
 		}
 		var s Status
 		if canonical.Unmarshal(status, &s) == nil && s.Validate() == nil {
-			commands = append(commands, ReceiveStatus{Status: s, Carried: s.Held})
+			commands = append(commands, ReceiveStatus{Status: s, Materials: s.Held})
 		}
 		for _, c := range append(commands, FinishCreate{}, Tick{}) {
 			events, err := Decide(Env{Region: region, HandoffTimeout: 1}, l, c)

@@ -48,11 +48,11 @@ accounts:
 		if apiErr == nil {
 			continue
 		}
-		q, policies, err := d.DeniedRequest("aws", "", first.Who, first.Policies, apiErr.Denial)
+		q, policies, err := d.DeniedRequest("aws", "", first.Attrs, first.Policies, apiErr.Denial)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if again := policy.Explain(q, policies); q.Action != denied || again.Message(q) != apiErr.Message || len(again.Near) != 1 {
+		if again := policy.Explain(q, policies); q.Action != denied || again.Message(q) != apiErr.Message || len(again.NearMisses) != 1 {
 			t.Errorf("%v is repeated as %s: %+v, want %s", apiErr, q.Action, again, denied)
 		}
 	}

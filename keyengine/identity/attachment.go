@@ -50,7 +50,7 @@ func (d *Directory) attachmentsIn(partition string, a *account) (list []Attachme
 			shared := len(d.sharedWith[a.id]) > 0
 			list = append(list, Attachment{Statements: u.document.Statements, Limit: u.limit, Shared: shared})
 		}
-		list[i].Principals = append(list[i].Principals, cmp.Or(c.Who.Role, c.Who.ARN))
+		list[i].Principals = append(list[i].Principals, cmp.Or(c.Attrs.Role, c.Attrs.ARN))
 	}
 	for _, c := range callers {
 		for _, p := range c.Policies.Identity {

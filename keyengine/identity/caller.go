@@ -11,8 +11,8 @@ import (
 // A Caller is an authenticated principal with the policies that apply to it. It is shared by all
 // requests that use the same access key and must not be modified.
 type Caller struct {
-	// Who holds what policies can test about the principal, such as its ARN, account and tags.
-	Who         policy.Principal
+	// Attrs holds what policies can test about the principal, such as its ARN, account and tags.
+	Attrs       policy.Principal
 	AccessKeyID string
 	// Policies holds the caller's identity policies (including its groups'), permissions boundary,
 	// session policies and service control policies. The key policy is added per request.
@@ -32,21 +32,21 @@ type Caller struct {
 
 // Principal returns the caller's identity as recorded in the event log and in errors.
 func (c *Caller) Principal() kmsapi.Principal {
-	return kmsapi.Principal{Account: c.Who.Account, ARN: c.Who.ARN, AccessKeyID: c.AccessKeyID}
+	return kmsapi.Principal{Account: c.Attrs.Account, ARN: c.Attrs.ARN, AccessKeyID: c.AccessKeyID}
 }
 
-// Of returns the authenticated caller of a request, or nil if the request was not authenticated by
+// CallerOf returns the authenticated caller of a request, or nil if the request was not authenticated by
 // signature.
-func Of(call *kmsapi.Call) *Caller {
+func CallerOf(call *kmsapi.Call) *Caller {
 	c, _ := call.Identity.(*Caller)
 	return c
 }
 
 // IsRoot reports whether the caller is an account's root user.
-func (c *Caller) IsRoot() bool { return c.Who.Kind == policy.Root }
+func (c *Caller) IsRoot() bool { return c.Attrs.Kind == policy.Root }
 
 // IsService reports whether the caller is an AWS service principal.
-func (c *Caller) IsService() bool { return c.Who.Kind == policy.Service }
+func (c *Caller) IsService() bool { return c.Attrs.Kind == policy.Service }
 
 // A Secret is a secret access key. It prints as "redacted".
 type Secret string

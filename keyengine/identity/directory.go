@@ -107,8 +107,8 @@ func (d *Directory) Digest() string {
 	return d.digest
 }
 
-// Tests returns the conditions of all policies in the file. See [policy.Document.Tests].
-func (d *Directory) Tests() []policy.Condition { return cmp.Or(d, new(Directory)).tests }
+// Conditions returns the conditions of all policies in the file. See [policy.Document.Conditions].
+func (d *Directory) Conditions() []policy.Condition { return cmp.Or(d, new(Directory)).tests }
 
 // Warnings describes the conditions in the file that cannot work as intended. See [policy.Document.Warnings].
 func (d *Directory) Warnings() []string { return cmp.Or(d, new(Directory)).warnings }
@@ -179,14 +179,14 @@ func (d *Directory) AccessKeys(partition string) map[string]Credential {
 
 func (s *service) caller() *Caller {
 	return &Caller{
-		Who: policy.Principal{Kind: policy.Service, Account: s.account, ARN: s.name, UserID: s.name, Service: s.name},
+		Attrs: policy.Principal{Kind: policy.Service, Account: s.account, ARN: s.name, UserID: s.name, Service: s.name},
 	}
 }
 
 // RootCaller returns an account's root user. The account need not be in the directory.
 func (d *Directory) RootCaller(partition, id string) *Caller {
 	root := iamARN(partition, id, "root")
-	c := &Caller{Who: policy.Principal{Kind: policy.Root, Account: id, ARN: root, UserID: id}}
+	c := &Caller{Attrs: policy.Principal{Kind: policy.Root, Account: id, ARN: root, UserID: id}}
 	if d != nil && d.accounts[id] != nil {
 		d.applyOrganization(c, d.accounts[id])
 	}
@@ -197,7 +197,7 @@ func (d *Directory) RootCaller(partition, id string) *Caller {
 func (d *Directory) applyOrganization(c *Caller, a *account) {
 	c.Policies.Service = d.scpLevels(a)
 	if id, path := d.Organization(a.id); id != "" {
-		c.Who.OrgID, c.Who.OrgPaths = id, []string{path}
+		c.Attrs.OrgID, c.Attrs.OrgPaths = id, []string{path}
 	}
 }
 
@@ -221,7 +221,7 @@ func (d *Directory) HasMultiRegionKeyRole(accountID string) bool {
 }
 
 func (d *Directory) userCaller(partition string, a *account, u *user) *Caller {
-	c := &Caller{Who: policy.Principal{
+	c := &Caller{Attrs: policy.Principal{
 		Kind:     policy.User,
 		Account:  a.id,
 		ARN:      iamARN(partition, a.id, "user"+u.path+u.name),
@@ -240,7 +240,7 @@ func (d *Directory) userCaller(partition string, a *account, u *user) *Caller {
 
 // roleCaller returns the caller for a role session, without session tags or session policies.
 func (d *Directory) roleCaller(partition string, a *account, r *role, session string) *Caller {
-	c := &Caller{SessionName: session, Temporary: true, Who: policy.Principal{
+	c := &Caller{SessionName: session, Temporary: true, Attrs: policy.Principal{
 		Kind:          policy.RoleSession,
 		Account:       a.id,
 		ARN:           stsARN(partition, a.id, r.name, session),

@@ -38,11 +38,11 @@ func (d *Directory) federatedCaller(partition string, issuer Caller, s *Session)
 	if issuer.IsRoot() {
 		c.Policies.Identity = []policy.Attached{{Name: "of the root user", Document: mustParse(allowAll)}}
 	}
-	c.Who.Kind = policy.FederatedUser
-	c.Who.ARN = federatedARN(partition, c.Who.Account, s.Name)
-	c.Who.User, c.Who.IssuerID = issuer.Who.ARN, issuer.Who.UserID
-	c.Who.UserID = c.Who.Account + ":" + s.Name
-	c.Who.UserName = ""
+	c.Attrs.Kind = policy.FederatedUser
+	c.Attrs.ARN = federatedARN(partition, c.Attrs.Account, s.Name)
+	c.Attrs.User, c.Attrs.IssuerID = issuer.Attrs.ARN, issuer.Attrs.UserID
+	c.Attrs.UserID = c.Attrs.Account + ":" + s.Name
+	c.Attrs.UserName = ""
 	if err := c.applySession(d.accountOf(&c), s.Tags, s.Policy, s.PolicyNames); err != nil {
 		return nil, err
 	}
@@ -54,10 +54,10 @@ func (d *Directory) federatedCaller(partition string, issuer Caller, s *Session)
 
 // accountOf returns the caller's account, which is empty if the identity file does not define it.
 func (d *Directory) accountOf(c *Caller) *account {
-	if d == nil || d.accounts[c.Who.Account] == nil {
-		return &account{id: c.Who.Account}
+	if d == nil || d.accounts[c.Attrs.Account] == nil {
+		return &account{id: c.Attrs.Account}
 	}
-	return d.accounts[c.Who.Account]
+	return d.accounts[c.Attrs.Account]
 }
 
 func federatedARN(partition, account, name string) string {

@@ -51,20 +51,20 @@ func TestExampleCallers(t *testing.T) {
 	if alice.Secret.Reveal() != "alice-secret-for-tests" {
 		t.Error("alice's secret is not the one in the file")
 	}
-	if got, want := c.Who.ARN, "arn:aws-cn:iam::111122223333:user/staff/alice"; got != want {
+	if got, want := c.Attrs.ARN, "arn:aws-cn:iam::111122223333:user/staff/alice"; got != want {
 		t.Errorf("ARN = %q, want %q", got, want)
 	}
-	if c.Who.Kind != policy.User {
-		t.Errorf("Kind = %v, want %v", c.Who.Kind, policy.User)
+	if c.Attrs.Kind != policy.User {
+		t.Errorf("Kind = %v, want %v", c.Attrs.Kind, policy.User)
 	}
-	if c.Who.UserName != "alice" {
-		t.Errorf("UserName = %q, want alice", c.Who.UserName)
+	if c.Attrs.UserName != "alice" {
+		t.Errorf("UserName = %q, want alice", c.Attrs.UserName)
 	}
-	if !strings.HasPrefix(c.Who.UserID, "AIDA") {
-		t.Errorf("UserID = %q, want the prefix AIDA", c.Who.UserID)
+	if !strings.HasPrefix(c.Attrs.UserID, "AIDA") {
+		t.Errorf("UserID = %q, want the prefix AIDA", c.Attrs.UserID)
 	}
-	if c.Who.Tags["team"] != "billing" {
-		t.Errorf("tag team = %q, want billing", c.Who.Tags["team"])
+	if c.Attrs.Tags["team"] != "billing" {
+		t.Errorf("tag team = %q, want billing", c.Attrs.Tags["team"])
 	}
 	if got, want := names(c.Policies.Identity), "arn:aws:iam::111122223333:policy/use-keys, inline policy become-auditor of user alice, arn:aws:iam::aws:policy/AdministratorAccess"; got != want {
 		t.Errorf("alice's policies: %s\nwant %s", got, want)
@@ -79,14 +79,14 @@ func TestExampleCallers(t *testing.T) {
 	if got := strings.Join(levels, " | "); got != "FullAWSAccess | FullAWSAccess, no-deletions | only-kms" {
 		t.Errorf("service control policies: %s", got)
 	}
-	if got := c.Who.OrgPaths; len(got) != 1 || got[0] != "o-example123/r-root/prod/" {
+	if got := c.Attrs.OrgPaths; len(got) != 1 || got[0] != "o-example123/r-root/prod/" {
 		t.Errorf("organisation path: %v", got)
 	}
-	if root := keys["AKIAROOT000000000001"].Caller; root.Who.ARN != "arn:aws-cn:iam::999988887777:root" || root.Policies.Service != nil {
+	if root := keys["AKIAROOT000000000001"].Caller; root.Attrs.ARN != "arn:aws-cn:iam::999988887777:root" || root.Policies.Service != nil {
 		t.Errorf("root of the account that manages the organisation: %+v", root)
 	}
-	if s := keys["AKIALOGS000000000001"].Caller; s.Who.Kind != policy.Service || s.Who.Service != "logs.amazonaws.com" {
-		t.Errorf("service: %+v", s.Who)
+	if s := keys["AKIALOGS000000000001"].Caller; s.Attrs.Kind != policy.Service || s.Attrs.Service != "logs.amazonaws.com" {
+		t.Errorf("service: %+v", s.Attrs)
 	}
 	if _, ok := keys["AKIAALICE00000000002"]; ok {
 		t.Error("an inactive access key is known")
@@ -275,19 +275,19 @@ func TestRoleChaining(t *testing.T) {
 		t.Fatal(err)
 	}
 	one := caller(t, d, s)
-	if got, want := one.Who.ARN, "arn:aws:sts::111122223333:assumed-role/tagger/one"; got != want {
+	if got, want := one.Attrs.ARN, "arn:aws:sts::111122223333:assumed-role/tagger/one"; got != want {
 		t.Errorf("session ARN = %q, want %q", got, want)
 	}
-	if one.Who.Role != tagger {
-		t.Errorf("Role = %q, want %q", one.Who.Role, tagger)
+	if one.Attrs.Role != tagger {
+		t.Errorf("Role = %q, want %q", one.Attrs.Role, tagger)
 	}
-	if !strings.HasSuffix(one.Who.UserID, ":one") {
-		t.Errorf("UserID = %q, want the suffix :one", one.Who.UserID)
+	if !strings.HasSuffix(one.Attrs.UserID, ":one") {
+		t.Errorf("UserID = %q, want the suffix :one", one.Attrs.UserID)
 	}
 	if one.SourceIdentity != "alice" {
 		t.Errorf("SourceIdentity = %q, want alice", one.SourceIdentity)
 	}
-	if diff := cmp.Diff(map[string]string{"Team": "audit", "once": "1", "kind": "role"}, one.Who.Tags); diff != "" {
+	if diff := cmp.Diff(map[string]string{"Team": "audit", "once": "1", "kind": "role"}, one.Attrs.Tags); diff != "" {
 		t.Errorf("tags of the session over those of the role (-want +got):\n%s", diff)
 	}
 	if _, err := assume(one, AssumeRole{RoleARN: auditor, SessionName: "two", Seconds: 3601}); err == nil || !strings.Contains(err.Error(), "role chaining") {
@@ -301,7 +301,7 @@ func TestRoleChaining(t *testing.T) {
 		t.Fatal(err)
 	}
 	two := caller(t, d, s)
-	if two.Who.Tags["Team"] != "audit" || two.Who.Tags["once"] != "" || two.SourceIdentity != "alice" {
+	if two.Attrs.Tags["Team"] != "audit" || two.Attrs.Tags["once"] != "" || two.SourceIdentity != "alice" {
 		t.Errorf("wrong inherited tags or source identity: %+v", two)
 	}
 	for _, back := range []string{tagger, auditor} {
@@ -328,7 +328,7 @@ func TestSessionRevocation(t *testing.T) {
 	}
 	delete(d.accounts["111122223333"].managed, "at-most")
 	c := caller(t, d, s)
-	q := policy.Request{Principal: &c.Who, Action: "kms:ListKeys", Resource: policy.Resource{ARN: "*", Account: "111122223333"}}
+	q := policy.Request{Principal: &c.Attrs, Action: "kms:ListKeys", Resource: policy.Resource{ARN: "*", Account: "111122223333"}}
 	if policy.Evaluate(&q, &c.Policies).Allowed {
 		t.Error("a deleted session policy no longer restricts the session")
 	}
@@ -372,8 +372,8 @@ func FuzzDecodeSession(f *testing.F) {
 		if !slices.Equal(s.Encode(), b) {
 			t.Error("session has two encodings")
 		}
-		if c, err := d.Caller("aws", s, func(string) *Caller { return nil }); err == nil && c.Who.Account != s.Account {
-			t.Errorf("a session of %s is one of %s", s.Account, c.Who.Account)
+		if c, err := d.Caller("aws", s, func(string) *Caller { return nil }); err == nil && c.Attrs.Account != s.Account {
+			t.Errorf("a session of %s is one of %s", s.Account, c.Attrs.Account)
 		}
 	})
 }

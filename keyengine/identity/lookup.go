@@ -49,25 +49,25 @@ func (d *Directory) LookupPrincipal(partition, name string) (*Caller, PrincipalS
 // unlistedCaller returns a caller, without policies, for a principal that is not in the identity
 // file. p is the parsed form of its ARN, name.
 func unlistedCaller(name string, p arn.Principal) *Caller {
-	c := &Caller{Who: policy.Principal{Kind: policy.User, Account: p.Account, ARN: name}}
+	c := &Caller{Attrs: policy.Principal{Kind: policy.User, Account: p.Account, ARN: name}}
 	kind, rest, _ := strings.Cut(p.Resource, "/")
 	last := withoutPath(rest)
 	switch kind {
 	case "user":
-		c.Who.UserName = last
+		c.Attrs.UserName = last
 	case "role":
-		c.Who.Kind = policy.RoleSession
-		c.Who.Role = name
-		c.Who.ARN = stsARN(p.Partition, p.Account, last, "session")
+		c.Attrs.Kind = policy.RoleSession
+		c.Attrs.Role = name
+		c.Attrs.ARN = stsARN(p.Partition, p.Account, last, "session")
 		c.SessionName = "session"
 	case "assumed-role":
 		role, session, _ := strings.Cut(rest, "/")
-		c.Who.Kind = policy.RoleSession
-		c.Who.Role = iamARN(p.Partition, p.Account, "role/"+role)
+		c.Attrs.Kind = policy.RoleSession
+		c.Attrs.Role = iamARN(p.Partition, p.Account, "role/"+role)
 		c.SessionName = session
 	case "federated-user":
-		c.Who.Kind = policy.FederatedUser
-		c.Who.User = iamARN(p.Partition, p.Account, "user/"+last)
+		c.Attrs.Kind = policy.FederatedUser
+		c.Attrs.User = iamARN(p.Partition, p.Account, "user/"+last)
 	}
 	return c
 }

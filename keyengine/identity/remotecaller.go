@@ -73,19 +73,19 @@ func (rc *RemoteCaller) version() byte {
 // the calling code to fill in.
 func (c *Caller) RemoteCaller() RemoteCaller {
 	return RemoteCaller{
-		ARN:         c.Who.ARN,
-		UserID:      c.Who.UserID,
+		ARN:         c.Attrs.ARN,
+		UserID:      c.Attrs.UserID,
 		AccessKeyID: c.AccessKeyID,
 		Temporary:   c.Temporary,
-		TokenIssued: c.Who.TokenIssued,
-		Role:        c.Who.Role,
-		Account:     c.Who.Account,
-		MFA:         c.Who.MFA,
+		TokenIssued: c.Attrs.TokenIssued,
+		Role:        c.Attrs.Role,
+		Account:     c.Attrs.Account,
+		MFA:         c.Attrs.MFA,
 		Tags:        sortedTags(c.sessionTags),
 		Policy:      c.sessionPolicy,
 		PolicyNames: c.sessionPolicies,
 		SourceID:    c.SourceIdentity,
-		Issuer:      c.Who.User,
+		Issuer:      c.Attrs.User,
 	}
 }
 
@@ -139,15 +139,15 @@ func (d *Directory) RemoteCaller(partition string, rc *RemoteCaller) (*Caller, e
 		}
 	}
 	// The unique ID must match too: the same ARN may belong to a re-created user or role here.
-	if !ok || known.Who.ARN != rc.ARN || known.Who.UserID != rc.UserID || known.Who.Account != rc.Account {
+	if !ok || known.Attrs.ARN != rc.ARN || known.Attrs.UserID != rc.UserID || known.Attrs.Account != rc.Account {
 		return nil, errUnknownCaller
 	}
 	c := *known
 	c.AccessKeyID = rc.AccessKeyID
 	c.Temporary = rc.Temporary
 	c.SourceIdentity = rc.SourceID
-	c.Who.TokenIssued, c.Who.MFA = rc.TokenIssued, rc.MFA
-	if c.Who.Kind != policy.RoleSession {
+	c.Attrs.TokenIssued, c.Attrs.MFA = rc.TokenIssued, rc.MFA
+	if c.Attrs.Kind != policy.RoleSession {
 		return &c, nil
 	}
 	// A role session also has tags and session policies, which may name managed policies of its account.
@@ -165,7 +165,7 @@ func (d *Directory) RemoteCaller(partition string, rc *RemoteCaller) (*Caller, e
 // has no policies and must not be used for authorization.
 func (rc *RemoteCaller) AuditCaller() *Caller {
 	c := &Caller{AccessKeyID: rc.AccessKeyID, SourceIdentity: rc.SourceID, Temporary: rc.Temporary}
-	c.Who = policy.Principal{
+	c.Attrs = policy.Principal{
 		Kind:        policy.Root,
 		Account:     rc.Account,
 		ARN:         rc.ARN,
@@ -178,21 +178,21 @@ func (rc *RemoteCaller) AuditCaller() *Caller {
 	kind, rest, _ := strings.Cut(p.Resource, "/")
 	switch {
 	case err != nil:
-		c.Who.Kind, c.Who.Service = policy.Service, rc.ARN
+		c.Attrs.Kind, c.Attrs.Service = policy.Service, rc.ARN
 	case kind == "user":
-		c.Who.Kind = policy.User
-		c.Who.UserName = withoutPath(rest)
+		c.Attrs.Kind = policy.User
+		c.Attrs.UserName = withoutPath(rest)
 	case kind == "assumed-role":
-		c.Who.Kind = policy.RoleSession
+		c.Attrs.Kind = policy.RoleSession
 	case kind == "federated-user":
-		c.Who.Kind = policy.FederatedUser
+		c.Attrs.Kind = policy.FederatedUser
 	}
 	return c
 }
 
 // roleOf returns the account and role of a role session.
 func (d *Directory) roleOf(c *Caller) (*account, *role, bool) {
-	id, name, ok := parseRole(c.Who.Role)
+	id, name, ok := parseRole(c.Attrs.Role)
 	if !ok {
 		return nil, nil, false
 	}

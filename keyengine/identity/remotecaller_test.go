@@ -26,7 +26,7 @@ func TestRemoteCallerRoundTrip(t *testing.T) {
 		return caller(t, d, s)
 	}
 	temporary := *alice
-	temporary.Temporary, temporary.Who.TokenIssued, temporary.Who.MFA = true, 1_700_000_000_000, new(false)
+	temporary.Temporary, temporary.Attrs.TokenIssued, temporary.Attrs.MFA = true, 1_700_000_000_000, new(false)
 	for name, c := range map[string]*Caller{
 		"a user": alice, "a user with a session token": &temporary, "a root": d.RootCaller("aws", "111122223333"),
 		"a service":                          d.AccessKeys("aws")["AKIALOGS000000000001"].Caller,
@@ -56,7 +56,7 @@ func TestRemoteCallerRoundTrip(t *testing.T) {
 			t.Errorf("%s: %v", name, err)
 			continue
 		}
-		if diff := cmp.Diff(c.Who, got.Who); diff != "" {
+		if diff := cmp.Diff(c.Attrs, got.Attrs); diff != "" {
 			t.Errorf("%s: principal after the round trip (-want +got):\n%s", name, diff)
 		}
 		if got.AccessKeyID != c.AccessKeyID {
@@ -68,18 +68,18 @@ func TestRemoteCallerRoundTrip(t *testing.T) {
 		if got.SessionName != c.SessionName {
 			t.Errorf("%s: SessionName = %q, want %q", name, got.SessionName, c.SessionName)
 		}
-		named := read.AuditCaller().Who
-		if named.Kind != c.Who.Kind {
-			t.Errorf("%s: audited Kind = %v, want %v", name, named.Kind, c.Who.Kind)
+		named := read.AuditCaller().Attrs
+		if named.Kind != c.Attrs.Kind {
+			t.Errorf("%s: audited Kind = %v, want %v", name, named.Kind, c.Attrs.Kind)
 		}
-		if named.UserName != c.Who.UserName {
-			t.Errorf("%s: audited UserName = %q, want %q", name, named.UserName, c.Who.UserName)
+		if named.UserName != c.Attrs.UserName {
+			t.Errorf("%s: audited UserName = %q, want %q", name, named.UserName, c.Attrs.UserName)
 		}
-		if named.Role != c.Who.Role {
-			t.Errorf("%s: audited Role = %q, want %q", name, named.Role, c.Who.Role)
+		if named.Role != c.Attrs.Role {
+			t.Errorf("%s: audited Role = %q, want %q", name, named.Role, c.Attrs.Role)
 		}
-		if named.Account != c.Who.Account {
-			t.Errorf("%s: audited Account = %q, want %q", name, named.Account, c.Who.Account)
+		if named.Account != c.Attrs.Account {
+			t.Errorf("%s: audited Account = %q, want %q", name, named.Account, c.Attrs.Account)
 		}
 		if !reflect.DeepEqual(got.Policies, c.Policies) {
 			t.Errorf("%s: policies differ in the peer Region", name)
@@ -99,24 +99,24 @@ func TestRemoteCallerValidation(t *testing.T) {
 	for name, remoteCaller := range map[string]RemoteCaller{
 		"re-created role":          {ARN: session, UserID: "AROAGONE000000000000:s1"},
 		"deleted user":             {ARN: "arn:aws:iam::111122223333:user/nobody", UserID: "AIDA"},
-		"another partition":        {ARN: strings.Replace(session, "arn:aws:", "arn:aws-cn:", 1), UserID: known.Who.UserID},
+		"another partition":        {ARN: strings.Replace(session, "arn:aws:", "arn:aws-cn:", 1), UserID: known.Attrs.UserID},
 		"no ARN, and no service's": {ARN: "x"},
-		"a role and no session":    {ARN: auditor, UserID: known.Who.UserID},
+		"a role and no session":    {ARN: auditor, UserID: known.Attrs.UserID},
 	} {
 		if c, err := d.RemoteCaller("aws", &remoteCaller); !errors.Is(err, errUnknownCaller) {
 			t.Errorf("%s: RemoteCaller = %+v, %v; want ErrUnknownCaller", name, c, err)
 		}
 	}
-	broken := RemoteCaller{ARN: session, Account: "111122223333", UserID: known.Who.UserID, Policy: "{"}
+	broken := RemoteCaller{ARN: session, Account: "111122223333", UserID: known.Attrs.UserID, Policy: "{"}
 	if _, err := d.RemoteCaller("aws", &broken); !errors.Is(err, errRemoteCaller) {
 		t.Errorf("an invalid session policy: %v", err)
 	}
-	removed := RemoteCaller{ARN: session, Account: "111122223333", UserID: known.Who.UserID, PolicyNames: []string{"arn:aws:iam::111122223333:policy/gone"}}
+	removed := RemoteCaller{ARN: session, Account: "111122223333", UserID: known.Attrs.UserID, PolicyNames: []string{"arn:aws:iam::111122223333:policy/gone"}}
 	c, err := d.RemoteCaller("aws", &removed)
 	if err != nil {
 		t.Fatal(err)
 	}
-	q := policy.Request{Principal: &c.Who, Action: "kms:ListKeys", Resource: policy.Resource{ARN: "*", Account: "111122223333"}}
+	q := policy.Request{Principal: &c.Attrs, Action: "kms:ListKeys", Resource: policy.Resource{ARN: "*", Account: "111122223333"}}
 	if policy.Evaluate(&q, &c.Policies).Allowed {
 		t.Error("a session policy missing in the peer Region no longer restricts the session")
 	}
@@ -192,8 +192,8 @@ func FuzzDecodeRemoteCaller(f *testing.F) {
 		if err != nil {
 			return
 		}
-		if c, err := d.RemoteCaller("aws", read); err == nil && (c.Who.ARN != read.ARN || c.Who.UserID != read.UserID) {
-			t.Errorf("%s arrives as %s", read.ARN, c.Who.ARN)
+		if c, err := d.RemoteCaller("aws", read); err == nil && (c.Attrs.ARN != read.ARN || c.Attrs.UserID != read.UserID) {
+			t.Errorf("%s arrives as %s", read.ARN, c.Attrs.ARN)
 		}
 	})
 }

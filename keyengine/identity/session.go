@@ -96,14 +96,14 @@ func (d *Directory) Caller(partition string, s *Session, lookupKey func(accessKe
 	// from the owner of that key. Any other is a session of a role.
 	if s.Issuer != "" {
 		issuer := lookupKey(s.Issuer)
-		if issuer == nil || issuer.Who.Account != s.Account {
+		if issuer == nil || issuer.Attrs.Account != s.Account {
 			return nil, fmt.Errorf("access key %s is deleted or inactive: %w", s.Issuer, errSession)
 		}
 		c := *issuer
 		c.AccessKeyID = s.AccessKeyID
 		c.Temporary = true
-		c.Who.TokenIssued = issuedAtMillis
-		c.Who.MFA = new(false)
+		c.Attrs.TokenIssued = issuedAtMillis
+		c.Attrs.MFA = new(false)
 		if s.federated() {
 			return d.federatedCaller(partition, c, s)
 		}
@@ -118,8 +118,8 @@ func (d *Directory) Caller(partition string, s *Session, lookupKey func(accessKe
 	c.SourceIdentity = s.SourceID
 	c.chain = s.Chain
 	c.transitive = s.Transitive
-	c.Who.TokenIssued = issuedAtMillis
-	c.Who.MFA = new(false)
+	c.Attrs.TokenIssued = issuedAtMillis
+	c.Attrs.MFA = new(false)
 	if err := c.applySession(a, s.Tags, s.Policy, s.PolicyNames); err != nil {
 		return nil, err
 	}
@@ -133,7 +133,7 @@ func (c *Caller) applySession(a *account, tags []string, text string, names []st
 	for i := 0; i+1 < len(tags); i += 2 {
 		c.sessionTags[tags[i]] = tags[i+1]
 	}
-	c.Who.Tags = mergeTags(c.Who.Tags, c.sessionTags)
+	c.Attrs.Tags = mergeTags(c.Attrs.Tags, c.sessionTags)
 	if text != "" {
 		doc, err := sessionPolicy.read(text)
 		if err != nil {

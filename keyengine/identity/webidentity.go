@@ -147,7 +147,7 @@ func (t *WebToken) Caller(partition, roleARN string) *Caller {
 	if provider != "accounts.google.com" && provider != "cognito-identity.amazonaws.com" {
 		provider = iamARN(partition, account, "oidc-provider/"+provider)
 	}
-	return &Caller{Who: policy.Principal{
+	return &Caller{Attrs: policy.Principal{
 		Kind: policy.WebIdentity, Account: account, Provider: provider,
 		UserName: shorten(t.Subject), UserID: shorten(provider + ":" + t.Audience + ":" + t.Subject),
 	}}
@@ -178,18 +178,18 @@ func (d *Directory) AssumeRoleWithWebIdentity(m RequestContext, t *WebToken, in 
 	conditions := d.sessionConditions(m, account.id)
 	t.addConditionKeys(conditions)
 	conditions.Set("sts:RoleSessionName", in.SessionName)
-	conditions.Set("aws:FederatedProvider", caller.Who.Provider)
+	conditions.Set("aws:FederatedProvider", caller.Attrs.Provider)
 	if limitsRoles {
 		conditions.Set("sts:RoleAuthorizedByIdp", "true")
 	}
 	request := policy.Request{
-		Principal: &caller.Who, Action: action, Region: m.Region, Now: m.Now, Context: conditions,
+		Principal: &caller.Attrs, Action: action, Region: m.Region, Now: m.Now, Context: conditions,
 		Resource: policy.Resource{ARN: in.RoleARN, Account: account.id, Tags: role.tags},
 	}
 	if decision := policy.Evaluate(&request, &policy.Policies{Resource: role.trust.Document}); !decision.Allowed {
 		apiErr := kmsapi.Errorf(AccessDenied,
 			"Not authorized to perform %s: the trust policy of %s does not allow provider %s with sub %q and aud %q",
-			action, in.RoleARN, shorten(caller.Who.Provider), shorten(t.Subject), shorten(t.Audience))
+			action, in.RoleARN, shorten(caller.Attrs.Provider), shorten(t.Subject), shorten(t.Audience))
 		apiErr.Denial = denial(&request, conditions, decision)
 		return nil, apiErr
 	}

@@ -5,9 +5,9 @@ import (
 	"strings"
 )
 
-// Tests returns the policy's conditions for a [Classifier], and its resources as conditions without a key.
+// Conditions returns the policy's conditions for a [Classifier], and its resources as conditions without a key.
 // Their operator is "Allow" if they are what a statement allows.
-func (d *Document) Tests() (tests []Condition) {
+func (d *Document) Conditions() (tests []Condition) {
 	for _, s := range d.Statements {
 		tests = append(tests, s.Conditions...)
 		resources := Condition{Values: slices.Concat(s.Resources, s.NotResources)}

@@ -118,7 +118,7 @@ func TestWarningsNameValueThatIsNotAnARN(t *testing.T) {
 func TestClassifierSeparatesARNsFromOtherValues(t *testing.T) {
 	_, iam := withCondition(t, "Allow", "ArnNotLike", `"arn:aws:sqs:*:*:*"`)
 	classes := policy.Classifier{}
-	classes.Add(iam.Tests()...)
+	classes.Add(iam.Conditions()...)
 	allowed, _ := classes.Class("aws:SourceArn", testedARN)
 	denied, _ := classes.Class("aws:SourceArn", "orders")
 	if allowed == denied {

@@ -42,7 +42,7 @@ func (d *Document) Warnings() (warnings []string) {
 }
 
 // appendWarnings appends the warnings about the conditions of the statement at w.
-func (r *rule) appendWarnings(warnings []string, w Where) []string {
+func (r *rule) appendWarnings(warnings []string, w Location) []string {
 	for _, c := range r.conditions {
 		problem := cmp.Or(c.setProblem(), c.arnProblem(r.deny))
 		if problem != "" && len(warnings) < MaxNearMisses {

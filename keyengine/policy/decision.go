@@ -11,14 +11,14 @@ type Decision struct {
 	Reason  Reason
 	// By locates the statement or grant that allowed or denied the request. For an implicit deny it
 	// names no statement.
-	By Where
+	By Location
 	// Via locates the key policy statement or grant that leaves the decision to the caller's own
 	// policies, or is zero if there is none.
-	Via Where
+	Via Location
 	// Conditions describes each condition of the statement By, with the request's values. Only Explain sets it.
 	Conditions []string
-	// Near lists the statements and grants that almost matched. Only Explain sets it.
-	Near []NearMiss
+	// NearMisses lists the statements and grants that almost matched. Only Explain sets it.
+	NearMisses []NearMiss
 	// Unsupported lists the condition keys that statements about this action test, but that
 	// Meridian never sets. Only Explain sets it.
 	Unsupported []string
@@ -59,8 +59,8 @@ const (
 	LayerGrant
 )
 
-// Where identifies a policy statement or a grant.
-type Where struct {
+// Location identifies a policy statement or a grant.
+type Location struct {
 	Layer     Layer
 	Level     int    // 1-based organization level, for service control policies
 	Policy    string // policy name
@@ -72,7 +72,7 @@ type Where struct {
 
 // NearMiss is a statement or grant that almost matched a request.
 type NearMiss struct {
-	Where
+	Location
 	Deny   bool
 	Failed []string // one message per element or condition that did not match
 }
@@ -99,7 +99,7 @@ func DeniedBy(message string) string {
 }
 
 // String describes the location for display.
-func (w Where) String() string {
+func (w Location) String() string {
 	if w.Layer == LayerGrant {
 		return "grant " + w.Grant
 	}

@@ -293,8 +293,8 @@ func (b byGrantee) To(grantee string) iter.Seq2[string, policy.Grant] {
 	}
 }
 
-// Fitting skips grants that cannot allow the operation, as a real index may.
-func (b byGrantee) Fitting(grantee, op string, context map[string]string) iter.Seq2[string, policy.Grant] {
+// Candidates skips grants that cannot allow the operation, as a real index may.
+func (b byGrantee) Candidates(grantee, op string, context map[string]string) iter.Seq2[string, policy.Grant] {
 	return func(yield func(string, policy.Grant) bool) {
 		for id, g := range b.To(grantee) {
 			if g.Allows(op, nil) || g.Allows(op, context) {
@@ -339,7 +339,7 @@ func (d *tableRunner) decide(at, who, op string, settings []string, want, by str
 		d.t.Errorf("%s: Via is %+v from Explain, but %+v from Evaluate", at, got.Via, plain.Via)
 	}
 	if got.Reason.String() != want {
-		d.t.Errorf("%s: %s %s: %v by %v, want %s\n\tbecause %s\n\tnear: %v", at, who, op, got.Reason, got.By, want, d.because, got.Near)
+		d.t.Errorf("%s: %s %s: %v by %v, want %s\n\tbecause %s\n\tnear: %v", at, who, op, got.Reason, got.By, want, d.because, got.NearMisses)
 	}
 	if got.Allowed != (got.Reason <= policy.ByGrant) {
 		d.t.Errorf("%s: allowed %t for the reason %v", at, got.Allowed, got.Reason)

@@ -57,8 +57,8 @@ func (e *evaluation) resourceARN() (*[arnParts]string, bool) {
 
 // layerResult holds the matching Allow and Deny statements of one policy type.
 type layerResult struct {
-	allow Where // zero if no Allow matches
-	deny  Where // zero if no Deny matches
+	allow Location // zero if no Allow matches
+	deny  Location // zero if no Deny matches
 }
 
 func (f *layerResult) allows() bool { return f.allow.Statement > 0 }
@@ -68,7 +68,7 @@ func (f *layerResult) denies() bool { return f.deny.Statement > 0 }
 type resourceResult struct {
 	layerResult
 	match      principalMatch // strongest principal match among the Allow statements
-	delegation Where          // statement that delegates to the account's IAM policies
+	delegation Location       // statement that delegates to the account's IAM policies
 }
 
 func (e *evaluation) decide() Decision {
@@ -103,7 +103,7 @@ func (e *evaluation) evaluateLayers() (verdict, Decision) {
 		}
 	}
 	if levelWithoutAllow > 0 { // each level of the organization, numbered from 1, needs an SCP that allows
-		return verdict{}, Decision{Reason: NoService, By: Where{Layer: LayerService, Level: levelWithoutAllow}}
+		return verdict{}, Decision{Reason: NoService, By: Location{Layer: LayerService, Level: levelWithoutAllow}}
 	}
 	// A boundary or session policy without an Allow is not yet a denial: it does not limit a resource
 	// policy that names the caller directly. Note the reason for which it denies the request otherwise.
@@ -116,7 +116,7 @@ func (e *evaluation) evaluateLayers() (verdict, Decision) {
 	return v, Decision{}
 }
 
-func denied(by Where) Decision { return Decision{Reason: ExplicitDeny, By: by} }
+func denied(by Location) Decision { return Decision{Reason: ExplicitDeny, By: by} }
 
 // serviceControl evaluates the service control policies. missing is the first organization level
 // (1-based) without a matching Allow, or 0.

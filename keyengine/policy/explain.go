@@ -37,8 +37,8 @@ type explanation struct {
 }
 
 func (x *explanation) add(n NearMiss) {
-	if len(x.Near) < MaxNearMisses {
-		x.Near = append(x.Near, n)
+	if len(x.NearMisses) < MaxNearMisses {
+		x.NearMisses = append(x.NearMisses, n)
 	}
 }
 
@@ -54,7 +54,7 @@ func (x *explanation) read(l Layer, level int, list []Attached) {
 			x.noteTraps(&a.rules[i], &a.Statements[i], w)
 			switch {
 			case parts == 1:
-				x.add(NearMiss{Where: w, Deny: a.rules[i].deny, Failed: failed})
+				x.add(NearMiss{Location: w, Deny: a.rules[i].deny, Failed: failed})
 			case parts == 0 && w == x.By:
 				if r := &a.rules[i]; r.deny && r.notPrincipals && exempts(r.principals, x.e.Principal) {
 					const reason = "NotPrincipal exempts no caller that has a permissions boundary"
@@ -70,7 +70,7 @@ func (x *explanation) read(l Layer, level int, list []Attached) {
 
 // noteTraps records the warnings and unsupported condition keys of a statement about the request's action
 // and caller. It skips keys to which the request gives a value, as a simulated request can.
-func (x *explanation) noteTraps(r *rule, s *Statement, w Where) {
+func (x *explanation) noteTraps(r *rule, s *Statement, w Location) {
 	otherPrincipal := len(r.principals) > 0 && r.matchPrincipal(x.e) == matchNone
 	if otherPrincipal || !r.coversAction(x.e) {
 		return
@@ -150,11 +150,11 @@ func (x *explanation) grants() {
 	}
 	for _, g := range x.e.Principal.grantees() {
 		for id, grant := range x.e.policies.Grants.To(g.name) {
-			if len(x.Near) == MaxNearMisses {
+			if len(x.NearMisses) == MaxNearMisses {
 				return
 			}
 			if why := grant.WhyNot(op, x.e.EncryptionContext); why != "" {
-				x.add(NearMiss{Where: Where{Layer: LayerGrant, Grant: id}, Failed: []string{why}})
+				x.add(NearMiss{Location: Location{Layer: LayerGrant, Grant: id}, Failed: []string{why}})
 			}
 		}
 	}

@@ -25,8 +25,8 @@ func TestExplain(t *testing.T) {
 	p.Grants = grants
 	got := policy.Explain(r, p)
 	var lines []string
-	for _, n := range got.Near {
-		lines = append(lines, fmt.Sprintf("%v: %s", n.Where, strings.Join(n.Failed, "; ")))
+	for _, n := range got.NearMisses {
+		lines = append(lines, fmt.Sprintf("%v: %s", n.Location, strings.Join(n.Failed, "; ")))
 	}
 	want := `resource-based policy, statement 1 (via S3), line 2: condition StringEquals kms:ViaService "s3.us-east-1.amazonaws.com": it is "rds.us-east-1.amazonaws.com"; condition StringEquals kms:EncryptionContext:dept "it", "hr": it is absent
 resource-based policy, statement 2 (others), line 4: the principal arn:aws:iam::111122223333:user/alice is not among "arn:aws:iam::111122223333:user/bob"
@@ -61,11 +61,11 @@ func TestMessages(t *testing.T) {
 		" because no permissions boundary allows the kms:Decrypt action":   {Reason: policy.NoBoundary},
 		" because no session policy allows the kms:Decrypt action":         {Reason: policy.NoSession},
 		" because no service control policy allows the kms:Decrypt action": {Reason: policy.NoService},
-		" with an explicit deny in an identity-based policy":               {Reason: policy.ExplicitDeny, By: policy.Where{Layer: policy.LayerIdentity}},
-		" with an explicit deny in a resource-based policy":                {Reason: policy.ExplicitDeny, By: policy.Where{Layer: policy.LayerResource}},
-		" with an explicit deny in a service control policy":               {Reason: policy.ExplicitDeny, By: policy.Where{Layer: policy.LayerService}},
-		" with an explicit deny in a permissions boundary":                 {Reason: policy.ExplicitDeny, By: policy.Where{Layer: policy.LayerBoundary}},
-		" with an explicit deny in a session policy":                       {Reason: policy.ExplicitDeny, By: policy.Where{Layer: policy.LayerSession}},
+		" with an explicit deny in an identity-based policy":               {Reason: policy.ExplicitDeny, By: policy.Location{Layer: policy.LayerIdentity}},
+		" with an explicit deny in a resource-based policy":                {Reason: policy.ExplicitDeny, By: policy.Location{Layer: policy.LayerResource}},
+		" with an explicit deny in a service control policy":               {Reason: policy.ExplicitDeny, By: policy.Location{Layer: policy.LayerService}},
+		" with an explicit deny in a permissions boundary":                 {Reason: policy.ExplicitDeny, By: policy.Location{Layer: policy.LayerBoundary}},
+		" with an explicit deny in a session policy":                       {Reason: policy.ExplicitDeny, By: policy.Location{Layer: policy.LayerSession}},
 	} {
 		const start = "User: arn:aws:iam::111122223333:user/alice is not authorized to perform: kms:Decrypt on resource: arn:aws:kms:us-east-1:111122223333:key/x"
 		if got := d.Message(r); got != start+want {

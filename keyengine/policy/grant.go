@@ -48,7 +48,7 @@ func (v *verdict) grantReason(m principalMatch, own bool) Reason {
 // withGrant returns the decision after another grant has been considered. Among denials, one by the
 // permissions boundary or a session policy takes precedence.
 func (v *verdict) withGrant(d Decision, id string, reason Reason) Decision {
-	where := Where{Layer: LayerGrant, Grant: id}
+	where := Location{Layer: LayerGrant, Grant: id}
 	switch {
 	case reason == ByGrant:
 		return Decision{Allowed: true, Reason: ByGrant, By: where}
@@ -62,7 +62,7 @@ func (v *verdict) withGrant(d Decision, id string, reason Reason) Decision {
 // account issued it. If preferOwn is set, it returns such a grant if there is one. It is not a
 // method of verdict, because the range-over-func loop would make the verdict escape to the heap.
 func (e *evaluation) findGrant(grantee, op string, preferOwn bool) (found string, own bool) {
-	for id, g := range e.policies.Grants.Fitting(grantee, op, e.EncryptionContext) {
+	for id, g := range e.policies.Grants.Candidates(grantee, op, e.EncryptionContext) {
 		if !g.Allows(op, e.EncryptionContext) {
 			continue
 		}

@@ -166,8 +166,8 @@ func FuzzEvaluate(f *testing.F) {
 			if !resourceAllows(resource) && d.Allowed {
 				t.Fatalf("nothing allows it: %+v", d)
 			}
-			if len(d.Near) > policy.MaxNearMisses {
-				t.Fatalf("%d near misses", len(d.Near))
+			if len(d.NearMisses) > policy.MaxNearMisses {
+				t.Fatalf("%d near misses", len(d.NearMisses))
 			}
 			if d.Allowed && action != "" && !strings.Contains(strings.ToLower(text), "allow") {
 				t.Fatalf("allowed without an Allow statement: %+v", d)

@@ -53,7 +53,7 @@ func TestClassifier(t *testing.T) {
 		t.Fatal(err)
 	}
 	c := policy.Classifier{}
-	c.Add(doc.Tests()...)
+	c.Add(doc.Conditions()...)
 	for key, want := range map[string]int{ // the number of classes among the values below
 		"x:equal": 3, "X:LIKE": 4, "x:number": 2, "x:present": 1,
 		"x:compared": 8, "x:variable": 8, "x:inresource": 8, "x:untested": 0,

@@ -83,9 +83,9 @@ type Attached struct {
 type Grants interface {
 	// To yields the ID and content of each grant whose grantee is exactly this ARN or service name.
 	To(grantee string) iter.Seq2[string, Grant]
-	// Fitting is like To and uses the same order, but may skip grants that do not allow the
+	// Candidates is like To and uses the same order, but may skip grants that do not allow the
 	// operation and encryption context. This lets implementations use an index.
-	Fitting(grantee, operation string, context map[string]string) iter.Seq2[string, Grant]
+	Candidates(grantee, operation string, context map[string]string) iter.Seq2[string, Grant]
 }
 
 // Grant is a KMS grant. Operation names have no "kms:" prefix.

@@ -71,9 +71,9 @@ func (s *Statement) located(i int, err error) error {
 }
 
 // location identifies the document's i'th statement.
-func (d *Document) location(l Layer, name string, i int) Where {
+func (d *Document) location(l Layer, name string, i int) Location {
 	s := &d.Statements[i]
-	return Where{Layer: l, Policy: name, Statement: i + 1, Sid: s.Sid, Line: s.Line}
+	return Location{Layer: l, Policy: name, Statement: i + 1, Sid: s.Sid, Line: s.Line}
 }
 
 // actionPattern is one compiled entry of an Action or NotAction element. Matching ignores case.

@@ -64,29 +64,29 @@ const (
 
 // Status is a node's report of its own state.
 type Status struct {
-	ClusterID    string   `json:"clusterId"`
-	Region       string   `json:"region"`
-	Name         string   `json:"name"`
-	ID           string   `json:"id"`
-	PID          int      `json:"pid"`
-	Version      string   `json:"version"`
-	BuildID      string   `json:"buildId,omitempty"` // tells builds of one version apart
-	Role         string   `json:"role"`
-	Leader       string   `json:"leader"` // name of the leader; empty if unknown
-	Term         uint64   `json:"term"`
-	Ready        bool     `json:"ready"`
-	Paused       bool     `json:"paused,omitempty"` // the process is suspended, and live state is unavailable
-	Seq          uint64   `json:"seq"`
-	Digest       string   `json:"digest"` // hex-encoded digest of the state
-	Chain        string   `json:"chain"`  // hex-encoded head of the event log's hash chain
-	Life         uint64   `json:"life"`
-	Archived     uint64   `json:"archived,omitempty"` // sequence number of the last archived record
-	FeatureLevel uint32   `json:"featureLevel"`       // the Region's feature level, as this node knows it
-	KnownLevel   uint32   `json:"knownLevel"`         // highest feature level that the node's binary supports
-	Endpoint     string   `json:"endpoint"`           // http://host:port
-	FaultVersion uint64   `json:"faultVersion"`
-	Identity     Identity `json:"identity"`
-	StartedAt    int64    `json:"startedAt"` // wall clock time in Unix milliseconds
+	ClusterID      string   `json:"clusterId"`
+	Region         string   `json:"region"`
+	Name           string   `json:"name"`
+	ID             string   `json:"id"`
+	PID            int      `json:"pid"`
+	Version        string   `json:"version"`
+	BuildID        string   `json:"buildId,omitempty"` // tells builds of one version apart
+	Role           string   `json:"role"`
+	Leader         string   `json:"leader"` // name of the leader; empty if unknown
+	Term           uint64   `json:"term"`
+	Ready          bool     `json:"ready"`
+	Paused         bool     `json:"paused,omitempty"` // the process is suspended, and live state is unavailable
+	Seq            uint64   `json:"seq"`
+	Digest         string   `json:"digest"` // hex-encoded digest of the state
+	Chain          string   `json:"chain"`  // hex-encoded head of the event log's hash chain
+	Life           uint64   `json:"life"`
+	Archived       uint64   `json:"archived,omitempty"` // sequence number of the last archived record
+	FeatureLevel   uint32   `json:"featureLevel"`       // the Region's feature level, as this node knows it
+	SupportedLevel uint32   `json:"knownLevel"`         // highest feature level that the node's binary supports
+	Endpoint       string   `json:"endpoint"`           // http://host:port
+	FaultVersion   uint64   `json:"faultVersion"`
+	Identity       Identity `json:"identity"`
+	StartedAt      int64    `json:"startedAt"` // wall clock time in Unix milliseconds
 	// CommitIndex and AppliedIndex are Raft log indexes. Unlike Seq, they also count the entries
 	// that hold no record, such as the no-op of a new leader.
 	CommitIndex  uint64 `json:"commitIndex,omitempty"`
@@ -104,20 +104,20 @@ type Status struct {
 	// OldRootKey means that its root key has another provider than those name.
 	OldSettings bool `json:"oldSettings,omitempty"`
 	OldRootKey  bool `json:"oldRootKey,omitempty"`
-	// Behind and Disputed say why a node that knows no leader cannot be elected: the named node has applied an
+	// NodeAhead and Disputed say why a node that knows no leader cannot be elected: the named node has applied an
 	// entry which this one lacks, or another node's event log contradicts this one's.
-	Behind   string `json:"behind,omitempty"`
-	Disputed bool   `json:"disputed,omitempty"`
+	NodeAhead string `json:"behind,omitempty"`
+	Disputed  bool   `json:"disputed,omitempty"`
 	// DirectRequests counts the KMS requests that the node has received without a gateway since it started.
 	DirectRequests uint64 `json:"directRequests,omitempty"`
-	// Undestroyed is set by the leader while crypto-shredding of deleted key material is
+	// ShredBacklog is set by the leader while crypto-shredding of deleted key material is
 	// incomplete.
-	Undestroyed *Undestroyed `json:"undestroyed,omitempty"`
+	ShredBacklog *ShredBacklog `json:"undestroyed,omitempty"`
 }
 
-// Undestroyed counts deleted key materials and lists the nodes that have not yet destroyed their
+// ShredBacklog counts deleted key materials and lists the nodes that have not yet destroyed their
 // key-encryption keys.
-type Undestroyed struct {
+type ShredBacklog struct {
 	Materials int      `json:"materials"`
 	Nodes     []string `json:"nodes"`
 }
@@ -162,7 +162,7 @@ type Clock struct {
 type Due struct {
 	AtMillis int64  `json:"atMillis"`
 	Key      string `json:"key"` // key ID
-	What     string `json:"what"`
+	Action   string `json:"what"`
 }
 
 // AbortedHandoff is a key whose latest move of its primary to another Region was aborted.
@@ -240,8 +240,8 @@ type SeedKey struct {
 // Seeded is the response to SeedKey. If Created is false and Err is nil, the key already exists or
 // was deleted.
 type Seeded struct {
-	Made  bool   `json:"made"`
-	Fault *Fault `json:"fault,omitempty"`
+	Created bool      `json:"made"`
+	Err     *APIError `json:"fault,omitempty"`
 }
 
 // OperatorAgent is the user agent in the audit record of a [Call].
@@ -258,14 +258,14 @@ type Call struct {
 // CallResponse is the output or API error of a [Call].
 type CallResponse struct {
 	Output json.RawMessage `json:"output,omitempty"` // omitted on error and for operations without output
-	Fault  *Fault          `json:"fault,omitempty"`
+	Err    *APIError       `json:"fault,omitempty"`
 }
 
 // Decode returns the response's API error, if any. Otherwise it unmarshals the output into out,
 // unless out is nil.
 func (r CallResponse) Decode(out any) error {
-	if r.Fault != nil {
-		return r.Fault
+	if r.Err != nil {
+		return r.Err
 	}
 	if out == nil || len(r.Output) == 0 {
 		return nil
@@ -273,10 +273,10 @@ func (r CallResponse) Decode(out any) error {
 	return json.Unmarshal(r.Output, out)
 }
 
-// Fault is an error of the KMS API.
-type Fault struct {
+// APIError is an error of the KMS API.
+type APIError struct {
 	Code    string `json:"code"`
 	Message string `json:"message,omitempty"`
 }
 
-func (f *Fault) Error() string { return f.Code + ": " + f.Message }
+func (f *APIError) Error() string { return f.Code + ": " + f.Message }

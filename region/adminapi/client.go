@@ -410,27 +410,27 @@ func (c *Client) Records(ctx context.Context, from uint64) iter.Seq2[Record, err
 	return lines[Record](ctx, c, "/v1/records?from="+strconv.FormatUint(from, 10))
 }
 
-// Holdings yields the Region's multi-Region keys, followed by a summary. It stops at the first
+// MultiRegionKeys yields the Region's multi-Region keys, followed by a summary. It stops at the first
 // error.
-func (c *Client) Holdings(ctx context.Context) iter.Seq2[Holding, error] {
-	return lines[Holding](ctx, c, "/v1/keys")
+func (c *Client) MultiRegionKeys(ctx context.Context) iter.Seq2[KeyListing, error] {
+	return lines[KeyListing](ctx, c, "/v1/keys")
 }
 
 // EveryKey is like MultiRegionKeys but includes single-Region keys and aliases. A nonzero atMillis selects
 // the state at that past Region time.
-func (c *Client) EveryKey(ctx context.Context, atMillis int64) iter.Seq2[Holding, error] {
-	return lines[Holding](ctx, c, "/v1/keys?all=1&at="+strconv.FormatInt(atMillis, 10))
+func (c *Client) EveryKey(ctx context.Context, atMillis int64) iter.Seq2[KeyListing, error] {
+	return lines[KeyListing](ctx, c, "/v1/keys?all=1&at="+strconv.FormatInt(atMillis, 10))
 }
 
 // EveryKeyWithTags is like EveryKey for the present, and adds CreatedAt and TagList to the [OwnState] of each key that
 // exists.
-func (c *Client) EveryKeyWithTags(ctx context.Context) iter.Seq2[Holding, error] {
-	return lines[Holding](ctx, c, "/v1/keys?all=1&tags=1")
+func (c *Client) EveryKeyWithTags(ctx context.Context) iter.Seq2[KeyListing, error] {
+	return lines[KeyListing](ctx, c, "/v1/keys?all=1&tags=1")
 }
 
-// Serves is a readiness probe. It returns nil if the node could serve an Encrypt request, or the
+// CheckServing is a readiness probe. It returns nil if the node could serve an Encrypt request, or the
 // reason why not.
-func (c *Client) Serves(ctx context.Context) error {
+func (c *Client) CheckServing(ctx context.Context) error {
 	return c.call(ctx, http.MethodGet, "/v1/serves", nil, nil)
 }
 

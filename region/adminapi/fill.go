@@ -35,10 +35,10 @@ func sharedState(r *family.Record) *SharedState {
 	}
 	for _, m := range r.Members {
 		s.Members = append(s.Members, ListedMember{
-			Region: m.Region,
-			Inc:    m.Inc.String(),
-			Gone:   m.Gone,
-			Fenced: m.Fenced,
+			Region:      m.Region,
+			Incarnation: m.Inc.String(),
+			Gone:        m.Gone,
+			Fenced:      m.Fenced,
 		})
 	}
 	for _, m := range r.Materials {
@@ -60,18 +60,18 @@ func sharedState(r *family.Record) *SharedState {
 func ownState(region string, i *keyengine.Inspection) *OwnState {
 	local := i.Local
 	s := &OwnState{
-		Role:       roleOf(region, local),
-		State:      local.State.String(),
-		Complete:   local.Complete,
-		Inc:        local.Inc.String(),
-		SV:         local.SV,
-		Held:       []string{},
-		DeletionAt: Time(local.DeletionAt),
-		WindowDays: local.WindowDays,
-		Halted:     local.Halted,
-		Awaits:     local.Awaits,
-		Aliases:    i.Aliases,
-		Grants:     i.Grants,
+		Role:           roleOf(region, local),
+		State:          local.State.String(),
+		Complete:       local.Complete,
+		Incarnation:    local.Inc.String(),
+		StatusVersion:  local.SV,
+		Held:           []string{},
+		DeletionAt:     Time(local.DeletionAt),
+		WindowDays:     local.WindowDays,
+		Halted:         local.Halted,
+		AwaitedRegions: local.Awaits,
+		Aliases:        i.Aliases,
+		Grants:         i.Grants,
 	}
 	if local.Updating { // the primary is moving; also show the underlying state, unless that is Enabled
 		s.State = "Updating"
@@ -116,27 +116,27 @@ func ownState(region string, i *keyengine.Inspection) *OwnState {
 // fillReplication adds a multi-Region key's replication details to s: the status reports received
 // from other Regions, the unacknowledged messages, and the known moves of the primary.
 func fillReplication(region string, l *family.MemberState, s *OwnState) {
-	for _, v := range l.View {
-		s.Knows = append(s.Knows, KnownStatus{
-			From:    v.From,
-			Inc:     v.Inc.String(),
-			SV:      v.SV,
-			State:   v.State.String(),
-			Applied: v.Applied.String(),
-			Held:    len(v.Held),
-			Ready:   v.Ready,
+	for _, v := range l.Statuses {
+		s.ReplicaStatuses = append(s.ReplicaStatuses, ReplicaStatus{
+			From:          v.From,
+			Incarnation:   v.Inc.String(),
+			StatusVersion: v.SV,
+			State:         v.State.String(),
+			Applied:       v.Applied.String(),
+			Held:          len(v.Held),
+			Ready:         v.Ready,
 		})
 	}
 	kind := map[family.MessageKind]string{
-		family.SendRecord:   "record",
-		family.SendStatus:   "status",
-		family.SendQuestion: "question",
+		family.SendRecord: "record",
+		family.SendStatus: "status",
+		family.SendQuery:  "question",
 	}
 	for _, o := range family.Obligations(region, l) {
-		s.Owes = append(s.Owes, PendingMessage{To: o.To, What: kind[o.What]})
+		s.Obligations = append(s.Obligations, PendingMessage{To: o.To, Kind: kind[o.Kind]})
 	}
 	for _, c := range l.Certificates {
-		s.Handovers = append(s.Handovers, HandoffRecord{Epoch: c.Epoch, From: c.From, To: c.To})
+		s.Handoffs = append(s.Handoffs, HandoffRecord{Epoch: c.Epoch, From: c.From, To: c.To})
 	}
 }
 

@@ -45,10 +45,10 @@ type SharedState struct {
 
 // ListedMember describes the primary or replica of a multi-Region key in one Region.
 type ListedMember struct {
-	Region string `json:"region"`
-	Inc    string `json:"inc"` // the key record version that added this member
-	Gone   bool   `json:"gone,omitempty"`
-	Fenced bool   `json:"fenced,omitempty"`
+	Region      string `json:"region"`
+	Incarnation string `json:"inc"` // the key record version that added this member
+	Gone        bool   `json:"gone,omitempty"`
+	Fenced      bool   `json:"fenced,omitempty"`
 }
 
 // Material is the metadata of one key material.
@@ -69,28 +69,28 @@ type Rotation struct {
 type OwnState struct {
 	Role string `json:"role"` // PRIMARY, REPLICA, SINGLE (single-Region key) or ORPHAN
 	// ReportedRole is the role that DescribeKey reports, if a handoff makes that differ from Role.
-	ReportedRole string     `json:"reportedRole,omitempty"`
-	State        string     `json:"state"`
-	Complete     bool       `json:"complete"` // this Region has held every key material at some point
-	Inc          string     `json:"inc"`
-	SV           uint64     `json:"sv"` // of the latest report to the primary
-	Held         []string   `json:"held"`
-	Imports      []Imported `json:"imports,omitempty"`
+	ReportedRole  string     `json:"reportedRole,omitempty"`
+	State         string     `json:"state"`
+	Complete      bool       `json:"complete"` // this Region has held every key material at some point
+	Incarnation   string     `json:"inc"`
+	StatusVersion uint64     `json:"sv"` // of the latest report to the primary
+	Held          []string   `json:"held"`
+	Imports       []Imported `json:"imports,omitempty"`
 	// Response to a primary handoff: ready, or refused with a reason.
-	Handoff     string           `json:"handoff,omitempty"`
-	DeletionAt  string           `json:"deletionAt,omitempty"`
-	WindowDays  uint16           `json:"windowDays,omitempty"`
-	Halted      string           `json:"halted,omitempty"`
-	Awaits      []string         `json:"awaits,omitempty"` // must respond before recovery completes
-	CreatedAt   string           `json:"createdAt,omitempty"`
-	Description string           `json:"description,omitempty"`
-	Policy      string           `json:"policy,omitempty"`
-	Tags        []string         `json:"tags,omitempty"` // key=value
-	Aliases     []string         `json:"aliases,omitempty"`
-	Grants      uint64           `json:"grants"`
-	Knows       []KnownStatus    `json:"knows,omitempty"` // only on the primary
-	Owes        []PendingMessage `json:"owes,omitempty"`
-	Handovers   []HandoffRecord  `json:"handovers,omitempty"` // those known to this Region
+	Handoff         string           `json:"handoff,omitempty"`
+	DeletionAt      string           `json:"deletionAt,omitempty"`
+	WindowDays      uint16           `json:"windowDays,omitempty"`
+	Halted          string           `json:"halted,omitempty"`
+	AwaitedRegions  []string         `json:"awaits,omitempty"` // must respond before recovery completes
+	CreatedAt       string           `json:"createdAt,omitempty"`
+	Description     string           `json:"description,omitempty"`
+	Policy          string           `json:"policy,omitempty"`
+	Tags            []string         `json:"tags,omitempty"` // key=value
+	Aliases         []string         `json:"aliases,omitempty"`
+	Grants          uint64           `json:"grants"`
+	ReplicaStatuses []ReplicaStatus  `json:"knows,omitempty"` // only on the primary
+	Obligations     []PendingMessage `json:"owes,omitempty"`
+	Handoffs        []HandoffRecord  `json:"handovers,omitempty"` // those known to this Region
 	// GrantList holds the first 100 grants in ID order. It is set only for [Point.Grants].
 	GrantList []kmsapi.GrantListEntry `json:"grantList,omitempty"`
 	// TagList holds the tags with key and value apart, since both may contain "=". It is set only for
@@ -104,21 +104,21 @@ type Imported struct {
 	ValidTo string `json:"validTo,omitempty"`
 }
 
-// KnownStatus is the latest report that a replica key sent to its primary about its own state.
-type KnownStatus struct {
-	From    string `json:"from"`
-	Inc     string `json:"inc"`
-	SV      uint64 `json:"sv"`
-	State   string `json:"state"`
-	Applied string `json:"applied"`         // key record version that the replica has applied
-	Held    int    `json:"held"`            // number of key materials that the replica holds
-	Ready   uint32 `json:"ready,omitempty"` // the handoff attempt to which the replica consents, or 0
+// ReplicaStatus is the latest report that a replica key sent to its primary about its own state.
+type ReplicaStatus struct {
+	From          string `json:"from"`
+	Incarnation   string `json:"inc"`
+	StatusVersion uint64 `json:"sv"`
+	State         string `json:"state"`
+	Applied       string `json:"applied"`         // key record version that the replica has applied
+	Held          int    `json:"held"`            // number of key materials that the replica holds
+	Ready         uint32 `json:"ready,omitempty"` // the handoff attempt to which the replica consents, or 0
 }
 
 // PendingMessage is a replication message that is resent until the peer Region acknowledges it.
 type PendingMessage struct {
 	To   string `json:"to"`
-	What string `json:"what"` // "record", "status" or "question"
+	Kind string `json:"what"` // "record", "status" or "question"
 }
 
 // HandoffRecord describes one transfer of a key's primary role between Regions.
@@ -128,20 +128,20 @@ type HandoffRecord struct {
 	To    string `json:"to"`
 }
 
-// Holding is one line of a Region's key listing: a key or, on the last line, a summary. Keys omit
+// KeyListing is one line of a Region's key listing: a key or, on the last line, a summary. Keys omit
 // their policy, tags and grants. They include aliases only if the request has the query parameter
 // all=1.
-type Holding struct {
+type KeyListing struct {
 	Key *KeyState `json:"key,omitempty"`
-	// ReturnedAt is [keyengine.View.ReturnedAt] for Key. Only [Client.Holdings] sets it.
+	// ReturnedAt is [keyengine.View.ReturnedAt] for Key. Only [Client.MultiRegionKeys] sets it.
 	ReturnedAt int64 `json:"returnedAt,omitempty"`
-	// NewReplicas lists the Regions whose settings the key record still carries. Only [Client.Holdings] sets it.
-	NewReplicas []string         `json:"newReplicas,omitempty"`
-	Rest        *HoldingsSummary `json:"rest,omitempty"`
+	// NewReplicas lists the Regions whose settings the key record still carries. Only [Client.MultiRegionKeys] sets it.
+	NewReplicas []string        `json:"newReplicas,omitempty"`
+	Summary     *ListingSummary `json:"rest,omitempty"`
 }
 
-// HoldingsSummary is the last line of a Region's key listing.
-type HoldingsSummary struct {
+// ListingSummary is the last line of a Region's key listing.
+type ListingSummary struct {
 	Region       string `json:"region"`
 	TimeMillis   int64  `json:"timeMillis"`        // Region time
 	SingleRegion int    `json:"singleRegion"`      // number of single-Region keys

@@ -15,7 +15,7 @@ type KeyFilter struct {
 	Account  string   // empty for every account
 	Prefixes []string // of key IDs, none the start of another; empty for any ID
 	// First, if positive, selects only that many keys, in the order of account and ID, and no deleted ones.
-	// [HoldingsSummary.Omitted] counts the rest. It cannot be combined with Prefixes.
+	// [ListingSummary.Omitted] counts the rest. It cannot be combined with Prefixes.
 	First int
 }
 
@@ -31,6 +31,6 @@ func ParseKeyFilter(q url.Values) KeyFilter {
 }
 
 // FilteredKeys is like [Client.EveryKey] for the present, and for the keys that f selects.
-func (c *Client) FilteredKeys(ctx context.Context, f KeyFilter) iter.Seq2[Holding, error] {
-	return lines[Holding](ctx, c, "/v1/keys?all=1&"+f.Values().Encode())
+func (c *Client) FilteredKeys(ctx context.Context, f KeyFilter) iter.Seq2[KeyListing, error] {
+	return lines[KeyListing](ctx, c, "/v1/keys?all=1&"+f.Values().Encode())
 }

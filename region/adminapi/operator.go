@@ -24,13 +24,13 @@ type Promote struct {
 // Fenced is the response to a [Fence] request.
 type Fenced struct {
 	region.Fencing
-	Fault *Fault `json:"fault,omitempty"`
+	Err *APIError `json:"fault,omitempty"`
 }
 
 // Promoted is the response to a [Promote] request.
 type Promoted struct {
-	region.Declared
-	Fault *Fault `json:"fault,omitempty"`
+	region.KeyOverride
+	Err *APIError `json:"fault,omitempty"`
 }
 
 // FenceLost asks the leader to declare another Region permanently lost. It is idempotent.

@@ -28,7 +28,7 @@ func (d Dir) shared() []string {
 		d.ThrottleFile(),
 		d.AttestationRoots(),
 		d.FaultsFile(),
-		d.DialsFile(),
+		d.ReplicationFile(),
 		d.ClusterFile(),
 	}
 }

@@ -21,7 +21,7 @@ func TestSharedFilesSync(t *testing.T) {
 	write(coordinator.ClusterFile(), "first")
 	write(coordinator.IdentityFile(), "alice")
 	write(coordinator.AuthorityKey(), "nobody's business")
-	write(remote.Joined(), "its own")
+	write(remote.JoinedCert(), "its own")
 	for _, change := range []func(){
 		func() {},
 		func() { write(coordinator.IdentityFile(), "bob") },

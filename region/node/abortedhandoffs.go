@@ -87,7 +87,7 @@ func (a abort) repeatable(key *family.MemberState) bool {
 	if superseded || key.Allows("UpdatePrimaryRegion") != nil {
 		return false
 	}
-	for _, status := range key.View {
+	for _, status := range key.Statuses {
 		if status.From == a.target && status.State != family.Enabled && status.Refused != a.attempt {
 			return false
 		}

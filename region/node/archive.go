@@ -33,8 +33,8 @@ func (n *Node) startArchiver() error {
 		return nil
 	}
 	pace := ArchivePace{
-		Bytes: cmp.Or(n.config.Leaving.Bytes, 16<<20),
-		Every: cmp.Or(n.config.Leaving.Every, 10*time.Second),
+		Bytes: cmp.Or(n.config.ArchivePace.Bytes, 16<<20),
+		Every: cmp.Or(n.config.ArchivePace.Every, 10*time.Second),
 	}
 	a := &archiver{node: n, retention: *retention, pace: pace}
 	n.runUntilClose(a.run)

@@ -33,7 +33,7 @@ func TestOldRecordsAreArchived(t *testing.T) {
 		place := t.TempDir()
 		archived := must(archive.Open(t.Context(), place, "us-east-1"))(t)
 		c := nodetest.NewWith(t, func(c *node.Config) {
-			c.Archive, c.Leaving = archived, node.ArchivePace{Bytes: 8 << 10}
+			c.Archive, c.ArchivePace = archived, node.ArchivePace{Bytes: 8 << 10}
 			c.Cluster.History = &layout.History{Millis: time.Minute.Milliseconds()}
 		}, 3, "us-east-1")
 		c.Ready()
@@ -83,15 +83,15 @@ func TestOldRecordsAreArchived(t *testing.T) {
 			}
 		}
 		c.Stop(names[1])
-		r, err := statedb.Verify(nil, c.Dir.Node(names[1]).State(), domain(), archived.Past(ctx))
+		r, err := statedb.Verify(nil, c.Dir.Node(names[1]).State(), domain(), archived.Reader(ctx))
 		if err != nil {
 			t.Fatalf("Verify: %v", err)
 		}
 		if !r.OK() {
 			t.Errorf("Verify found problems: %q", r.Problems)
 		}
-		if r.Unread != nil {
-			t.Errorf("Verify could not read the archive: %v", r.Unread)
+		if r.ArchiveErr != nil {
+			t.Errorf("Verify could not read the archive: %v", r.ArchiveErr)
 		}
 		if r.Meta.Archived.Seq == 0 {
 			t.Error("the node has archived no record")

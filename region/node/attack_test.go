@@ -100,7 +100,7 @@ func TestAttackBypassAuditLog(t *testing.T) {
 		}
 		var got []string
 		for _, record := range auditRecords(c, east) {
-			if e := &record.Event; e.Name == "Decrypt" && record.About(*key.Arn) {
+			if e := &record.Event; e.Name == "Decrypt" && record.Concerns(*key.Arn) {
 				got = append(got, e.Identity.Account+" "+e.ErrorCode+" "+e.UserAgent)
 			}
 		}

@@ -71,7 +71,7 @@ func (a *auditor) auditSTSRequest(o sts.Outcome) {
 	}
 	c := audit.STSCall{
 		Name: o.Operation, RequestID: o.RequestID, Caller: o.Caller, SourceIP: o.SourceIP, UserAgent: o.UserAgent,
-		Role: o.Role, Seconds: o.Seconds, Fault: o.Err, At: a.region.Now(),
+		Role: o.Role, Seconds: o.Seconds, Err: o.Err, At: a.region.Now(),
 	}
 	if o.Issued != nil {
 		c.AccessKeyID, c.Expires, c.Session = o.Issued.AccessKeyID, o.Issued.Expires, o.Issued.Caller
@@ -83,6 +83,6 @@ func (a *auditor) auditSTSRequest(o sts.Outcome) {
 // region, which logs all other requests.
 func (a *auditor) auditRejectedRequest(o awsjson.Outcome) {
 	if c, ok := o.AuditRejection(a.region.Now); ok {
-		a.log.Note(c)
+		a.log.Record(c)
 	}
 }

@@ -95,7 +95,7 @@ func TestBothRegionsAuditCrossRegionRequests(t *testing.T) {
 				}
 				seen[e.Region+" "+e.Name+" "+e.Identity.InvokedBy]++
 				requests[e.Name+e.RequestID]++
-				if !record.About(*id) && e.Name != "CreateKey" || e.Region != layout.RegionOf(name) {
+				if !record.Concerns(*id) && e.Name != "CreateKey" || e.Region != layout.RegionOf(name) {
 					t.Errorf("audit record has the wrong key or Region: %s", record.Line)
 				}
 			}

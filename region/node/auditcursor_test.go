@@ -20,7 +20,7 @@ func TestAuditCursorWaitsForItsEvents(t *testing.T) {
 		}
 		defer log.Close()
 		n := &auditor{log: log}
-		log.NoteEvent(audit.Event{Name: "RotateKey"})
+		log.RecordEvent(audit.Event{Name: "RotateKey"})
 		cursor := &auditCursor{path: filepath.Join(dir, "position"), next: 8, unflushed: true}
 		n.saveAuditCursor(cursor)
 		if saved, synced := readCursor(cursor.path), log.Head().Number; saved != 7 || synced != 1 {

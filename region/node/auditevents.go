@@ -44,7 +44,7 @@ func (a *auditor) auditEvents(ctx context.Context) {
 		a.skipUnauditable(cursor)
 		for stored := range a.history.records(ctx, cursor.next, a.warnNotAudited) { // the log records from next on
 			for _, e := range a.eventsOf(stored) {
-				a.log.NoteEvent(e)
+				a.log.RecordEvent(e)
 				cursor.unflushed = true
 			}
 			cursor.next = stored.Seq + 1
@@ -245,12 +245,12 @@ func (a *auditor) auditEvent(
 		a.fillCreateKey(&e, &event.Record)
 	case family.ReplicaRefused: // logged as a failed CreateKey
 		a.fillCreateKey(&e, &event.Record)
-		e.Output, e.Fault = nil, rejectionError(event.Reason)
+		e.Output, e.Err = nil, rejectionError(event.Reason)
 	case family.Frozen: // this replica agreed to become the primary
 		a.fillUpdatePrimaryRegion(&e, accepted)
 	case family.HandoffRefused: // this replica declined to become the primary
 		a.fillUpdatePrimaryRegion(&e, accepted)
-		e.Fault = rejectionError(event.Reason)
+		e.Err = rejectionError(event.Reason)
 	case family.StatusReceived:
 		// AWS logs the copying of shared properties in the primary's Region, without naming the replica.
 		e.Name = "SynchronizeMultiRegionKey"

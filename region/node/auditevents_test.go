@@ -62,8 +62,8 @@ func TestEventsOf(t *testing.T) {
 	ids := map[string]bool{}
 	for i, e := range events {
 		code := ""
-		if e.Fault != nil {
-			code = e.Fault.Code
+		if e.Err != nil {
+			code = e.Err.Code
 		}
 		key := e.Key
 		key.ID = ""

@@ -21,7 +21,7 @@ func TestStartRemovesStaleCheckpoints(t *testing.T) {
 		left := must(admin.Checkpoint(t.Context()))(t).Path
 		time.Sleep(time.Second) // checkpoints are named by timestamp
 		read := must(admin.Checkpoint(t.Context()))(t).Path
-		release := must(scratch.Hold(read))(t)
+		release := must(scratch.Lock(read))(t)
 		defer release()
 		c.Stop(name)
 		c.Start(name)

@@ -82,8 +82,8 @@ func TestAdminClock(t *testing.T) {
 		if next.Key != *key.KeyId {
 			t.Errorf("key of the scheduled work = %q, want %q", next.Key, *key.KeyId)
 		}
-		if next.What != "automatic rotation" {
-			t.Errorf("scheduled work = %q, want %q", next.What, "automatic rotation")
+		if next.Action != "automatic rotation" {
+			t.Errorf("scheduled work = %q, want %q", next.Action, "automatic rotation")
 		}
 		for _, offset := range []int64{-1, 1 << 60} {
 			if _, err := client.AdvanceClock(t.Context(), offset); err == nil || !strings.Contains(err.Error(), "is not between") {

@@ -19,7 +19,7 @@ func (a *adminAPI) fenceLost(w http.ResponseWriter, r *http.Request) {
 	}
 	result, err := a.region.FenceLost(r.Context(), req.Lost, req.AcceptDataLoss)
 	resp := adminapi.Fenced{Fencing: result}
-	resp.Fault, err = splitAPIError(err)
+	resp.Err, err = splitAPIError(err)
 	if err != nil {
 		a.writeOperatorError(w, err)
 		return
@@ -43,8 +43,8 @@ func (a *adminAPI) forcePromote(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	result, err := a.region.ForcePromote(r.Context(), keyengine.Ref{Account: req.Account, KeyID: req.Key})
-	resp := adminapi.Promoted{Declared: result}
-	resp.Fault, err = splitAPIError(err)
+	resp := adminapi.Promoted{KeyOverride: result}
+	resp.Err, err = splitAPIError(err)
 	if err != nil {
 		a.writeOperatorError(w, err)
 		return

@@ -57,15 +57,15 @@ func TestSplitBrainMerges(t *testing.T) {
 		c.Start(west)
 		c.Ready()
 		lost, err := must(c.Connect(west))(t).FenceLost(ctx, adminapi.Fence{Lost: "us-east-1"})
-		if err != nil || len(lost.Keys) != 0 || len(lost.Headless) != 1 {
+		if err != nil || len(lost.Keys) != 0 || len(lost.Orphans) != 1 {
 			t.Fatalf("headless %+v, %v", lost, err)
 		}
 		promoted, err := must(c.Connect(west))(t).ForcePromote(ctx, "000000000000", *id)
 		if err != nil {
 			t.Fatalf("ForcePromote: %v", err)
 		}
-		if promoted.Fault != nil {
-			t.Fatalf("ForcePromote was rejected: %v", promoted.Fault)
+		if promoted.Err != nil {
+			t.Fatalf("ForcePromote was rejected: %v", promoted.Err)
 		}
 		if promoted.Before == promoted.After {
 			t.Fatalf("ForcePromote left the key record at version %s, want a new version", promoted.After)
@@ -138,7 +138,7 @@ func TestInvalidFenceAndPromote(t *testing.T) {
 		c.Ready()
 		ctx, id := t.Context(), replicated(c, kms.CreateKeyInput{})
 		for _, lost := range []string{"us-east-1", "nowhere", ""} {
-			if f, err := must(c.Connect(east))(t).FenceLost(ctx, adminapi.Fence{Lost: lost}); err != nil || f.Fault == nil {
+			if f, err := must(c.Connect(east))(t).FenceLost(ctx, adminapi.Fence{Lost: lost}); err != nil || f.Err == nil {
 				t.Errorf("fence %q: %+v, %v", lost, f, err)
 			}
 		}
@@ -148,7 +148,7 @@ func TestInvalidFenceAndPromote(t *testing.T) {
 			{west, "111111111111", *id},
 			{west, "", ""},
 		} {
-			if p, err := must(c.Connect(query.node))(t).ForcePromote(ctx, query.account, query.key); err != nil || p.Fault == nil {
+			if p, err := must(c.Connect(query.node))(t).ForcePromote(ctx, query.account, query.key); err != nil || p.Err == nil {
 				t.Errorf("promote %+v: %+v, %v", query, p, err)
 			}
 		}

@@ -30,7 +30,7 @@ type generator struct {
 // newGenerator returns a generator. The caller must Close it to stop the RSA pool.
 func newGenerator(set primitive.Set, random io.Reader) *generator {
 	return &generator{
-		pool: rsa.NewPool(rsa.Config{Rand: random, Ready: rsaPoolSize, Waiting: rsaMaxWaiters}),
+		pool: rsa.NewPool(rsa.Config{Rand: random, Spares: rsaPoolSize, MaxWaiting: rsaMaxWaiters}),
 		set:  set, random: random,
 	}
 }

@@ -21,8 +21,8 @@ func TestRSAQueueIsBounded(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	g.pool.Close()
 	g.pool = rsa.NewPool(rsa.Config{
-		Providers: []primitive.Provider{stalledProvider{until: ctx.Done()}},
-		Waiting:   rsaMaxWaiters,
+		Providers:  []primitive.Provider{stalledProvider{until: ctx.Done()}},
+		MaxWaiting: rsaMaxWaiters,
 	})
 	defer g.Close()
 	defer cancel()

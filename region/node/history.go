@@ -48,7 +48,7 @@ func (h *logHistory) orRetained(
 func (h *logHistory) allRecords(ctx context.Context, from uint64) iter.Seq2[statedb.Stored, error] {
 	var archived statedb.ArchiveReader
 	if h.config.Archive != nil {
-		archived = h.config.Archive.Past(ctx)
+		archived = h.config.Archive.Reader(ctx)
 	}
 	return h.store.History(archived, from)
 }

@@ -179,7 +179,7 @@ func TestFilteredKeys(t *testing.T) {
 				if line.Key != nil {
 					got = append(got, line.Key.KeyID)
 				} else {
-					omitted = line.Rest.Omitted
+					omitted = line.Summary.Omitted
 				}
 			}
 			if !slices.Equal(got, tt.want) || omitted != tt.omitted {

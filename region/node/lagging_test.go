@@ -100,7 +100,7 @@ func TestExplainOnLaggingNode(t *testing.T) {
 		c, key := withLaggingNode(t)
 		client := must(c.Connect(laggingNode))(t)
 		query := func(consistency string) (adminapi.ExplainResponse, error) {
-			return client.Explain(t.Context(), adminapi.Question{
+			return client.Explain(t.Context(), adminapi.AuthQuery{
 				Principal: "arn:aws:iam::111122223333:user/alice", Action: "kms:Encrypt", Key: *key, Consistency: consistency,
 			})
 		}
@@ -135,7 +135,7 @@ func TestExplainAssumesSecureTransport(t *testing.T) {
 		key := create(c, kms.CreateKeyInput{Policy: new(`{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Principal":{"AWS":"arn:aws:iam::000000000000:root"},
 			"Action":"kms:*","Resource":"*","Condition":{"Bool":{"aws:SecureTransport":"true"}}}]}`)})
 		for _, reqContext := range []map[string]string{nil, {"aws:SecureTransport": "false"}} {
-			r, err := must(c.Connect(east))(t).Explain(t.Context(), adminapi.Question{
+			r, err := must(c.Connect(east))(t).Explain(t.Context(), adminapi.AuthQuery{
 				Principal: "arn:aws:iam::000000000000:root", Action: "kms:Encrypt", Key: *key.KeyId, Context: reqContext,
 			})
 			if err != nil || r.Allowed != (reqContext == nil) {

@@ -85,7 +85,7 @@ func TestKeyHistoryIsComplete(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		archived := must(archive.Open(t.Context(), t.TempDir(), "us-east-1"))(t)
 		c := nodetest.NewWith(t, func(c *node.Config) {
-			c.Archive, c.Leaving = archived, node.ArchivePace{Bytes: 8 << 10}
+			c.Archive, c.ArchivePace = archived, node.ArchivePace{Bytes: 8 << 10}
 			c.Cluster.History = &layout.History{Millis: time.Minute.Milliseconds()}
 		}, 3, "us-east-1")
 		c.Ready()

@@ -12,17 +12,17 @@ import (
 // Machine provides a node's network and disk, so that tests can simulate them. The zero value uses
 // the real ones.
 type Machine struct {
-	Network network.Network     // nil means TCP
-	Near    *forward.LocalNodes // in-process link from the gateway; may be nil
+	Network    network.Network     // nil means TCP
+	LocalNodes *forward.LocalNodes // in-process link from the gateway; may be nil
 	// Colocated means that all nodes of the cluster run in this process. Regions can then be added
 	// while the node runs.
 	Colocated bool
-	// DrawID, if set, replaces the node's own sequence of fixed IDs with one that survives a restart.
-	DrawID func(account string, b []byte)
+	// GenerateID, if set, replaces the node's own sequence of fixed IDs with one that survives a restart.
+	GenerateID func(account string, b []byte)
 	// Generator is the default for Config.Generator; see [Machine.ShareKeyPool].
 	Generator region.Generator
-	// Folder, if empty, is the default path inside the cluster directory.
-	Folder layout.NodeDir
+	// Dir, if empty, is the default path inside the cluster directory.
+	Dir layout.NodeDir
 	// Disk is the file system for the state store, which uses its "state" directory. If nil, the
 	// store is in Dir.
 	Disk vfs.FS
@@ -43,8 +43,8 @@ type Machine struct {
 
 // nodeDir returns the directory of the named node.
 func (m *Machine) nodeDir(dir layout.Dir, name string) layout.NodeDir {
-	if m.Folder != "" {
-		return m.Folder
+	if m.Dir != "" {
+		return m.Dir
 	}
 	return dir.Node(name)
 }

@@ -36,7 +36,7 @@ func TestHealthReadyInfo(t *testing.T) {
 		if _, got := getProbe(c, east, "info"); got["name"] != east || got["region"] != "us-east-1" || len(got["digest"].(string)) != 64 {
 			t.Errorf("info: %v", got)
 		}
-		if err := must(c.Connect(east))(t).Serves(t.Context()); err != nil {
+		if err := must(c.Connect(east))(t).CheckServing(t.Context()); err != nil {
 			t.Errorf("a ready node does not serve requests: %v", err)
 		}
 		c.Stop("us-east-1/2")
@@ -50,7 +50,7 @@ func TestHealthReadyInfo(t *testing.T) {
 		if status != http.StatusServiceUnavailable || got["ready"] != false || !strings.Contains(reason, "has not caught up") {
 			t.Errorf("a node without a majority: %d, %v", status, got)
 		}
-		if must(c.Connect(east))(t).Serves(t.Context()) == nil {
+		if must(c.Connect(east))(t).CheckServing(t.Context()) == nil {
 			t.Error("a node without a majority serves clients")
 		}
 	})

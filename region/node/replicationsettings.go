@@ -57,7 +57,7 @@ func (a *adminAPI) putLagExemption(w http.ResponseWriter, r *http.Request) {
 // loadSettings reads the replication settings from dials.json, so that they apply from the node's
 // first message to another Region.
 func loadSettings(dir layout.Dir) (*replication.LiveSettings, error) {
-	settings, err := replication.LoadSettings(dir.DialsFile())
+	settings, err := replication.LoadSettings(dir.ReplicationFile())
 	if err != nil {
 		return nil, err
 	}

@@ -26,8 +26,8 @@ func (a *adminAPI) seedKey(w http.ResponseWriter, r *http.Request) {
 	defer clear(req.Material)
 	var seeded adminapi.Seeded
 	var err error
-	seeded.Made, err = a.seed(r, req)
-	seeded.Fault, err = splitAPIError(err)
+	seeded.Created, err = a.seed(r, req)
+	seeded.Err, err = splitAPIError(err)
 	if err != nil {
 		a.writeOperatorError(w, err)
 		return
@@ -61,8 +61,8 @@ func (a *adminAPI) callAsRoot(w http.ResponseWriter, r *http.Request) {
 	}
 	out, err := a.dispatch(r, req)
 	var resp adminapi.CallResponse
-	resp.Fault, err = splitAPIError(err)
-	if err == nil && resp.Fault == nil && out != nil {
+	resp.Err, err = splitAPIError(err)
+	if err == nil && resp.Err == nil && out != nil {
 		resp.Output, err = json.Marshal(out)
 	}
 	if err != nil {
@@ -127,10 +127,10 @@ func readInput(in kmsapi.Input, text json.RawMessage) error {
 
 // splitAPIError returns err as its first result if it is a KMS API error, and otherwise as its
 // second.
-func splitAPIError(err error) (*adminapi.Fault, error) {
+func splitAPIError(err error) (*adminapi.APIError, error) {
 	var apiErr *kmsapi.Error
 	if errors.As(err, &apiErr) {
-		return &adminapi.Fault{Code: apiErr.Code, Message: apiErr.Message}, nil
+		return &adminapi.APIError{Code: apiErr.Code, Message: apiErr.Message}, nil
 	}
 	return nil, err
 }

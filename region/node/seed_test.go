@@ -19,10 +19,10 @@ func TestAdminSeedKeyAndCall(t *testing.T) {
 		client := must(c.Connect(east))(t)
 		const account, id = "111122223333", "00000000-0000-4000-8000-000000000001"
 		key := adminapi.SeedKey{Account: account, KeyID: id, Request: json.RawMessage(`{"Description":"seeded"}`)}
-		if s, err := client.SeedKey(t.Context(), key); err != nil || !s.Made || s.Fault != nil {
+		if s, err := client.SeedKey(t.Context(), key); err != nil || !s.Created || s.Err != nil {
 			t.Fatalf("first: %+v, %v", s, err)
 		}
-		if s, err := client.SeedKey(t.Context(), key); err != nil || s.Made || s.Fault != nil {
+		if s, err := client.SeedKey(t.Context(), key); err != nil || s.Created || s.Err != nil {
 			t.Errorf("again: %+v, %v", s, err)
 		}
 		for what, k := range map[string]adminapi.SeedKey{
@@ -36,11 +36,11 @@ func TestAdminSeedKeyAndCall(t *testing.T) {
 			if err != nil {
 				t.Fatalf("%s: SeedKey: %v", what, err)
 			}
-			if s.Made {
+			if s.Created {
 				t.Errorf("%s: SeedKey created the key, want a rejection", what)
 			}
-			if s.Fault == nil || s.Fault.Code != kmsapi.ValidationException {
-				t.Errorf("%s: API error = %v, want ValidationException", what, s.Fault)
+			if s.Err == nil || s.Err.Code != kmsapi.ValidationException {
+				t.Errorf("%s: API error = %v, want ValidationException", what, s.Err)
 			}
 		}
 
@@ -50,8 +50,8 @@ func TestAdminSeedKeyAndCall(t *testing.T) {
 		if err != nil {
 			t.Fatalf("DescribeKey: %v", err)
 		}
-		if a.Fault != nil {
-			t.Fatalf("DescribeKey was rejected: %v", a.Fault)
+		if a.Err != nil {
+			t.Fatalf("DescribeKey was rejected: %v", a.Err)
 		}
 		ok(t, json.Unmarshal(a.Output, &d))
 		if got := *d.KeyMetadata.Description; got != "seeded" {
@@ -59,7 +59,7 @@ func TestAdminSeedKeyAndCall(t *testing.T) {
 		}
 		for operation, want := range map[string]string{"DescribeKey": kmsapi.NotFoundException, "Destroy": kmsapi.ValidationException} {
 			a, err := client.Call(t.Context(), adminapi.Call{Account: "000000000000", Operation: operation, Input: call.Input})
-			if err != nil || a.Fault == nil || a.Fault.Code != want {
+			if err != nil || a.Err == nil || a.Err.Code != want {
 				t.Errorf("%s as another account: %+v, %v", operation, a, err)
 			}
 		}

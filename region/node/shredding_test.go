@@ -119,7 +119,7 @@ func TestShreddingWaitsForStoppedNode(t *testing.T) {
 		must(c.Client(leader).ScheduleKeyDeletion(t.Context(), &kms.ScheduleKeyDeletionInput{KeyId: id, PendingWindowInDays: new(int32(7))}))(t)
 		advance(c, 8, leader)
 		time.Sleep(time.Minute)
-		if u := c.Nodes[leader].Status().Undestroyed; u == nil || u.Materials != 1 || !slices.Equal(u.Nodes, []string{stopped}) {
+		if u := c.Nodes[leader].Status().ShredBacklog; u == nil || u.Materials != 1 || !slices.Equal(u.Nodes, []string{stopped}) {
 			t.Errorf("leader reports Undestroyed = %+v, want the stopped node", u)
 		}
 		if slices.Contains(destroyed(c, leader), *id) {
@@ -127,7 +127,7 @@ func TestShreddingWaitsForStoppedNode(t *testing.T) {
 		}
 		c.Start(stopped)
 		c.Eventually("every node has destroyed it", func() bool {
-			return slices.Contains(destroyed(c, leader), *id) && c.Nodes[leader].Status().Undestroyed == nil
+			return slices.Contains(destroyed(c, leader), *id) && c.Nodes[leader].Status().ShredBacklog == nil
 		})
 	})
 }

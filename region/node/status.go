@@ -16,28 +16,28 @@ func (n *Node) Status() adminapi.Status {
 	meta := n.store.Meta()
 	lead := n.log.Leadership()
 	s := adminapi.Status{
-		ClusterID:    c.Cluster.ID,
-		Region:       c.Region.Name,
-		Name:         c.Node.Name,
-		ID:           c.Node.ID,
-		PID:          os.Getpid(),
-		Version:      c.Version,
-		BuildID:      c.buildID,
-		Role:         adminapi.Follower,
-		Term:         n.log.Term(),
-		Ready:        n.ready(),
-		Seq:          meta.Seq,
-		Digest:       hex.EncodeToString(meta.Digest[:]),
-		Chain:        hex.EncodeToString(meta.Chain[:]), // head of the event log's hash chain
-		Life:         n.region.Life(),
-		Archived:     meta.Archived.Seq, // the last log record that has moved to the archive
-		FeatureLevel: n.region.Level(),
-		KnownLevel:   keyengine.FeatureLevel,
-		Endpoint:     "http://" + c.Node.KMS,
-		FaultVersion: c.Faults.Version(), // of the injected network faults
-		Identity:     adminapi.Identity(n.identities.State()),
-		Clocks:       adminapi.ClockHealth(n.region.ClockHealth()),
-		StartedAt:    n.started.UnixMilli(),
+		ClusterID:      c.Cluster.ID,
+		Region:         c.Region.Name,
+		Name:           c.Node.Name,
+		ID:             c.Node.ID,
+		PID:            os.Getpid(),
+		Version:        c.Version,
+		BuildID:        c.buildID,
+		Role:           adminapi.Follower,
+		Term:           n.log.Term(),
+		Ready:          n.ready(),
+		Seq:            meta.Seq,
+		Digest:         hex.EncodeToString(meta.Digest[:]),
+		Chain:          hex.EncodeToString(meta.Chain[:]), // head of the event log's hash chain
+		Life:           n.region.Life(),
+		Archived:       meta.Archived.Seq, // the last log record that has moved to the archive
+		FeatureLevel:   n.region.Level(),
+		SupportedLevel: keyengine.FeatureLevel,
+		Endpoint:       "http://" + c.Node.KMS,
+		FaultVersion:   c.Faults.Version(), // of the injected network faults
+		Identity:       adminapi.Identity(n.identities.State()),
+		Clocks:         adminapi.ClockHealth(n.region.ClockHealth()),
+		StartedAt:      n.started.UnixMilli(),
 	}
 
 	raft := n.log.Stats()
@@ -56,13 +56,13 @@ func (n *Node) Status() adminapi.Status {
 	}
 
 	if lead.ID == "" {
-		s.Behind = n.nodeAhead(eventlog.Position{Index: s.LastIndex, Term: s.LastTerm})
+		s.NodeAhead = n.nodeAhead(eventlog.Position{Index: s.LastIndex, Term: s.LastTerm})
 		s.Disputed = len(n.disputants()) > 0
 	}
 
 	// The leader also reports the nodes that may still be able to decrypt deleted key material.
 	if backlog := n.region.ShredBacklog(); backlog != nil && len(backlog.Nodes) > 0 {
-		s.Undestroyed = &adminapi.Undestroyed{Materials: backlog.Materials, Nodes: backlog.Nodes}
+		s.ShredBacklog = &adminapi.ShredBacklog{Materials: backlog.Materials, Nodes: backlog.Nodes}
 	}
 
 	// Match the leader by address, because a replaced node has a new ID that this node may not have

@@ -60,7 +60,7 @@ func (a *adminAPI) reloadThrottle(w http.ResponseWriter, _ *http.Request) {
 // applies request quotas.
 func (n *Node) beforeDispatch(op *kmsapi.Operation, call *kmsapi.Call, in kmsapi.Input) *kmsapi.Error {
 	if deletion, ok := in.(*kmsapi.DeleteAliasRequest); ok && !call.Forwarded {
-		call.Meant = n.auditor.resolveKeyARN(call.Caller.Account, *deletion.AliasName)
+		call.AliasTarget = n.auditor.resolveKeyARN(call.Caller.Account, *deletion.AliasName)
 	}
 	n.fairQueue.SetAccount(call.Caller.AccessKeyID, call.Caller.Account)
 	return n.admit(op, call, in)

@@ -43,7 +43,7 @@ func (v requestVerifier) VerifyVia(raw kmsapi.Raw, via inject.Via) (sigv4.Signed
 	if via.AsService {
 		name := via.Service + "." + v.region + ".amazonaws.com"
 		service := &identity.Caller{
-			Who: policy.Principal{
+			Attrs: policy.Principal{
 				Kind: policy.Service, Account: credential.Principal.Account, ARN: name, UserID: name, Service: name,
 			},
 		}

@@ -81,8 +81,8 @@ func (c *LargeRegion) Open() {
 		Wall: func() time.Time {
 			return c.now
 		},
-		Able:   func(context.Context) (uint32, error) { return keyengine.FeatureLevel, nil },
-		Logger: slog.New(slog.DiscardHandler),
+		SupportedLevel: func(context.Context) (uint32, error) { return keyengine.FeatureLevel, nil },
+		Logger:         slog.New(slog.DiscardHandler),
 	}, func() bool { return false })
 }
 

@@ -249,7 +249,7 @@ func TestPrecheckPassesSilentNodes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const leader = west + "/3"
 		a, b := pair(t, memory(), 3, func(c *natsbus.Config) {
-			c.Fate = func(node string) (drop, duplicate bool) { return node != leader, false }
+			c.InjectFault = func(node string) (drop, duplicate bool) { return node != leader, false }
 		})
 		bustest.Serve(t, b.buses[2], respondWith("west"))
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
@@ -357,7 +357,7 @@ func TestLeaderSearchResumes(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		var requested []string
 		a, b := pair(t, memory(), 3, func(c *natsbus.Config) {
-			c.Fate = func(node string) (bool, bool) {
+			c.InjectFault = func(node string) (bool, bool) {
 				requested = append(requested, node)
 				if len(requested) == 2 {
 					cancel()
@@ -383,7 +383,7 @@ func TestFateDropsAndDuplicates(t *testing.T) {
 		var drop, duplicate atomic.Bool
 		var nodes sync.Map
 		a, b := pair(t, memory(), 1, func(c *natsbus.Config) {
-			c.Fate = func(node string) (bool, bool) {
+			c.InjectFault = func(node string) (bool, bool) {
 				nodes.Store(node, true)
 				return drop.Load(), duplicate.Load()
 			}

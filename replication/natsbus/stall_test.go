@@ -121,7 +121,7 @@ func TestBlockedWriteStallsNothingElse(t *testing.T) {
 			conn, err := dial(ctx, network, addr)
 			return &fullConn{conn, &full, sync.OnceFunc(func() { close(blocked) }), closed, closeConn}, err
 		}
-		c.Fate = func(string) (drop, duplicate bool) { // called between getting the connection and using it
+		c.InjectFault = func(string) (drop, duplicate bool) { // called between getting the connection and using it
 			if full.Load() {
 				sending <- struct{}{}
 			}

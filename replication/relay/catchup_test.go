@@ -98,7 +98,7 @@ func TestBusyKeyDoesNotStarveOthers(t *testing.T) {
 		for _, m := range work.Messages {
 			if m.Ref.KeyID != "" {
 				sent[m.Ref] = true
-				acks = append(acks, &Answer{From: m.To, Life: 1, ID: m.ID})
+				acks = append(acks, &Response{From: m.To, Life: 1, ID: m.ID})
 			}
 		}
 	}

@@ -46,14 +46,14 @@ func (r *Relay) HandoffProgress(ref keyengine.Ref) int64 {
 // handoffAck describes the target's latest acknowledgment of a key record that proposes a handoff.
 type handoffAck struct {
 	attempt      uint32
-	sendProgress int64     // the link's, at that time
-	status       Confirmed // the report that the target will send; its StatusVersion is 0 if there is none
+	sendProgress int64       // the link's, at that time
+	status       AckedStatus // the report that the target will send; its StatusVersion is 0 if there is none
 }
 
 // hasStatus reports whether the primary, whose state is local, has received peer's status report want, or a later
 // one.
-func hasStatus(local *family.MemberState, peer string, want Confirmed) bool {
-	return want.StatusVersion == 0 || slices.ContainsFunc(local.View, func(s family.Status) bool {
+func hasStatus(local *family.MemberState, peer string, want AckedStatus) bool {
+	return want.StatusVersion == 0 || slices.ContainsFunc(local.Statuses, func(s family.Status) bool {
 		return s.From == peer && s.Inc == want.Incarnation && s.SV >= want.StatusVersion
 	})
 }

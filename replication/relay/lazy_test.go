@@ -21,7 +21,7 @@ func TestRecoveredRegionComparesBeforeLinkSleeps(t *testing.T) {
 		}
 
 		for len(work.Messages) > 0 { // the probe, and then the comparison
-			work = r.Step(0, &Answer{From: "west", ID: work.Messages[0].ID, Life: 1, Empty: true})
+			work = r.Step(0, &Response{From: "west", ID: work.Messages[0].ID, Life: 1, Empty: true})
 		}
 		if uncompared() {
 			t.Errorf("in life %d, a comparison is still pending", life)

@@ -51,7 +51,7 @@ func TestRetryJoinsPendingWrite(t *testing.T) {
 	for events := []Event{message(1), message(2), message(3)}; len(events) > 0; {
 		work := west.relay.Step(0, events...)
 		events = nil
-		for _, a := range work.Answers {
+		for _, a := range work.Responses {
 			codes[a.ID] = a.Code
 		}
 		for _, p := range work.Proposals {
@@ -91,9 +91,9 @@ func TestHandoffProgress(t *testing.T) {
 			}
 		}
 	}
-	ack := func(m *Message) *Answer { // announces the next status report
+	ack := func(m *Message) *Response { // announces the next status report
 		replica := c.regions["west"].families[m.Ref]
-		return &Answer{From: "west", To: "east", Life: 1, ID: m.ID, Incarnation: replica.Inc, StatusVersion: replica.SV + 1}
+		return &Response{From: "west", To: "east", Life: 1, ID: m.ID, Incarnation: replica.Inc, StatusVersion: replica.SV + 1}
 	}
 	fromWest := &Message{From: "west", To: "east", Life: 1, Ref: other, Body: c.regions["west"].relay.recordBody(c.regions["west"].families[other], nil)}
 	move := func(keys ...keyengine.Ref) {
@@ -137,8 +137,8 @@ func TestOtherTrafficDoesNotExtendHandoff(t *testing.T) {
 			target.Suspended, target.Awaits = true, []string{"south"}
 		},
 		"the target has reported its latest status": func(primary, target *family.MemberState) {
-			for i := range primary.View {
-				primary.View[i].SV += 1 << 32 // from a later life, so that the primary ignores the consent
+			for i := range primary.Statuses {
+				primary.Statuses[i].SV += 1 << 32 // from a later life, so that the primary ignores the consent
 			}
 		},
 	} {
@@ -242,7 +242,7 @@ func TestLargeBacklogIsSentOnce(t *testing.T) {
 						t.Fatalf("key %s was sent again", m.Ref.KeyID)
 					}
 					sent[m.Ref] = true
-					ack := &Answer{From: m.To, To: m.From, Life: 1, ID: m.ID, Version: state.Shared.Version}
+					ack := &Response{From: m.To, To: m.From, Life: 1, ID: m.ID, Version: state.Shared.Version}
 					events = append(events, ack)
 				}
 			}

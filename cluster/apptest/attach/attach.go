@@ -22,7 +22,7 @@ type Request struct {
 	Regions      []string `json:"regions"`
 	SeedFile     string   `json:"seedFile"`     // an absolute path, or empty
 	IdentityFile string   `json:"identityFile"` // likewise
-	Own          bool     `json:"own"`          // the test starts a server, whatever the response
+	StartsOwn    bool     `json:"own"`          // the test starts a server, whatever the response
 }
 
 type response struct {
@@ -32,8 +32,8 @@ type response struct {
 // Brokered reports whether this process runs under a [Broker].
 func Brokered() bool { return os.Getenv(Variable) != "" }
 
-// Ask reports whether the Broker lets a test use the server at MERIDIAN_ENDPOINT.
-func Ask(ctx context.Context, r Request) (bool, error) {
+// CanAttach reports whether the Broker lets a test use the server at MERIDIAN_ENDPOINT.
+func CanAttach(ctx context.Context, r Request) (bool, error) {
 	body, err := json.Marshal(r)
 	if err != nil {
 		return false, err

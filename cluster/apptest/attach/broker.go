@@ -86,7 +86,7 @@ func (b *Broker) serve(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	step := needsOwnServer
-	if !req.Own {
+	if !req.StartsOwn {
 		step = b.missingFlags(r.Context(), req)
 	}
 
@@ -99,7 +99,7 @@ func (b *Broker) serve(w http.ResponseWriter, r *http.Request) {
 	case !slices.Contains(b.unattachedTests[step], req.Test):
 		b.unattachedTests[step] = append(b.unattachedTests[step], req.Test)
 	}
-	if !req.Own && !b.seededFor(req) {
+	if !req.StartsOwn && !b.seededFor(req) {
 		b.wantedRegion = cmp.Or(b.wantedRegion, firstRegion(req))
 	}
 	w.Header().Set("Content-Type", "application/json")

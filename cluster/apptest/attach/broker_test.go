@@ -30,8 +30,8 @@ func TestBroker(t *testing.T) {
 		"same contents":  {req: Request{Test: "t", SeedFile: same, IdentityFile: same}},
 		"other identity": {req: Request{Test: "t", IdentityFile: other}, problem: "pass `--identity other.yaml`"},
 		"missing file":   {req: Request{Test: "t", SeedFile: dir + "/none"}, problem: "pass `--seed-file none`"},
-		"private":        {req: Request{Test: "t", Own: true}, problem: "t started a server of its own"},
-		"a server":       {req: Request{Own: true}, problem: "the command started a Meridian server"},
+		"private":        {req: Request{Test: "t", StartsOwn: true}, problem: "t started a server of its own"},
+		"a server":       {req: Request{StartsOwn: true}, problem: "the command started a Meridian server"},
 		"missing Region": {
 			req:     Request{Test: "t", Regions: []string{"us-east-1", "us-west-2"}},
 			problem: "`--regions us-east-1,us-west-2,eu-west-1`",
@@ -50,7 +50,7 @@ func TestBroker(t *testing.T) {
 			defer b.Close()
 			t.Setenv(Variable, b.url)
 
-			attached, err := Ask(t.Context(), tt.req)
+			attached, err := CanAttach(t.Context(), tt.req)
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -129,7 +129,7 @@ func (s *server) serveInjected(
 		}
 	}
 	// A rule calls Waiting before it delays the request, and the returned function afterwards.
-	req.Waiting = func() func() {
+	req.OnWait = func() func() {
 		save()
 		if !call.Faulted || r.fault.Kind != SilentRegion {
 			return s.unlockWhileWaiting()

@@ -246,7 +246,7 @@ func serveLikeGateway(ctx context.Context, s *server, region string, status int)
 		if hit == nil {
 			return rules.Response{Status: status}
 		}
-		resume := req.Waiting()
+		resume := req.OnWait()
 		defer resume()
 		select {
 		case <-ctx.Done():

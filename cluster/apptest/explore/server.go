@@ -53,7 +53,7 @@ func startServer(ctx context.Context, o *Options) (s *server, err error) {
 			Rules:        &s.rules,
 			Intercept:    s.intercept,
 			InterceptSTS: s.interceptSTS,
-			Also:         s.addRoutes,
+			ExtraRoutes:  s.addRoutes,
 		},
 	}
 	config.Regions, config.Seeds = o.Regions, o.Seeds
@@ -169,7 +169,7 @@ func (s *server) intercept(ctx context.Context, req *rules.Request, next func() 
 	isSetup := s.setup.covers(req.Account)
 	var resp rules.Response
 	if s.active == nil || isSetup {
-		req.Waiting = s.unlockWhileWaiting
+		req.OnWait = s.unlockWhileWaiting
 		resp = next()
 	} else {
 		resp = s.serveRecorded(ctx, s.active, req, call, next)

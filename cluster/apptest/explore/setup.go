@@ -92,7 +92,7 @@ func (s *server) endInitialSetup(ctx context.Context) (err error) {
 		// An operator's DescribeKey clears the undo log for stale reads, as it does after seeding.
 		in := &kmsapi.DescribeKeyRequest{KeyId: new("alias/meridian-explore")}
 		err := s.sendAsRoot(ctx, region, "000000000000", "DescribeKey", in, nil)
-		if _, rejected := errors.AsType[*adminapi.Fault](err); err != nil && !rejected {
+		if _, rejected := errors.AsType[*adminapi.APIError](err); err != nil && !rejected {
 			return err
 		}
 	}

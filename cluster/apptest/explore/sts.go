@@ -24,7 +24,7 @@ func (c stsCall) use() Use { return Use{Operation: "STS " + c.action} }
 func (s *server) interceptSTS(ctx context.Context, req *rules.Request, next func() rules.Response) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	req.Waiting = s.unlockWhileWaiting
+	req.OnWait = s.unlockWhileWaiting
 	r := s.active
 	if r == nil || s.setup.mayCover(req.Account) {
 		next()

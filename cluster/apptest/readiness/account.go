@@ -50,14 +50,14 @@ type account struct {
 }
 
 func (a *account) explain(
-	ctx context.Context, name string, q adminapi.Question,
+	ctx context.Context, name string, q adminapi.AuthQuery,
 ) (r adminapi.ExplainResponse, err error) {
 	for i := range q.Recorded {
 		p := region.Predict(a.directory, a.views[name], time.Now().UnixMilli(), &q.Recorded[i])
 		r.Predictions = append(r.Predictions, p)
 	}
 	if q.Inventory {
-		r.Conditions = a.directory.Tests()
+		r.Conditions = a.directory.Conditions()
 		r.Attachments = a.directory.Attachments(arn.PartitionOf(name))
 		r.Keys, err = a.readRegion(ctx, name)
 		a.views[name] = viewOf(name, r.Keys)

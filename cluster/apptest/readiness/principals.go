@@ -178,7 +178,7 @@ func hasVariable(values []string) bool {
 
 // testsOf returns the conditions and resources of statements.
 func testsOf(statements []policy.Statement) []policy.Condition {
-	return (&policy.Document{Statements: statements}).Tests()
+	return (&policy.Document{Statements: statements}).Conditions()
 }
 
 // testsInTarget returns the tests that a use can meet in the target Region and that read a condition key, either

@@ -148,7 +148,7 @@ func (r *run) injectFaults(ctx context.Context, t *tracker, disarm func(n int), 
 		if generated { // held outages have moved it
 			a.Fault.At = (begin - shift).Truncate(scheduleStep)
 		} else if a.Error == "" {
-			a.Error = cmp.Or(a.Idle, a.TimingNote)
+			a.Error = cmp.Or(a.NoTargetReason, a.TimingNote)
 		}
 		return injection{Fault: a.Fault, begin: begin, undoing: min(begin+f.For, end), end: end, err: a.Error}
 	}

@@ -39,7 +39,7 @@ func FaultsInPlace(ctx context.Context, c *operate.Cluster) (InPlace, error) {
 func (p InPlace) Excuse(verdicts []clients.Verdict) {
 	for i, v := range verdicts {
 		suspects := slices.DeleteFunc(slices.Clone(p), func(f controlapi.Fault) bool {
-			return !canViolate(f, v.Judge)
+			return !canViolate(f, v.Checker)
 		})
 		if v.Violation == "" || len(suspects) == 0 {
 			continue

@@ -273,8 +273,8 @@ func (l *leftovers) restoreNodes(ctx context.Context, c *operate.Cluster) error 
 	if !running {
 		return nil
 	}
-	if supervisor.Shared {
-		c.Program.Keeper = console.NodeRunner(c.Client())
+	if supervisor.WholeCluster {
+		c.Program.Runner = console.NodeRunner(c.Client())
 	}
 	var errs []error
 	for name, before := range l.Changed {

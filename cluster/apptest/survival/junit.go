@@ -47,7 +47,7 @@ func (r *Report) WriteJUnit(w io.Writer) error {
 		cases = append(cases, c)
 	}
 	for _, v := range r.Checkers {
-		c := junit.Case{Class: "chaos.meridian", Name: v.Judge}
+		c := junit.Case{Class: "chaos.meridian", Name: v.Checker}
 		switch {
 		case v.Violation != "":
 			c.Failure = &junit.Message{Type: string(MeridianFailed), Message: escape.Line(v.Violation)}

@@ -178,7 +178,7 @@ func TestHTML(t *testing.T) {
 		r.Reproduce, r.Schedule = "the command", "the schedule"
 		r.Load, r.Check = &command.Exit{Output: "the load's output"}, &command.Exit{Output: "the check's output"}
 		r.Shrunk = &Shrunk{Faults: []string{"one line"}, Runs: 2, Problem: "time ran out"}
-		r.Checkers = []clients.Verdict{{Judge: "settled", Checked: 1}}
+		r.Checkers = []clients.Verdict{{Checker: "settled", Checked: 1}}
 		fmt.Fprint(&r.output, strings.Repeat("working\n", 2*keptLines+3))
 	}
 	var text strings.Builder
@@ -272,7 +272,7 @@ func TestTextOfEachOutcome(t *testing.T) {
 		},
 		"Requests    0, of which 0 failed\nMeridian": {faults: " ", requests: " "},
 		"ran out of time": {change: func(r *Report) {
-			r.Checkers = []clients.Verdict{{Judge: "logs", Undecided: "ran out of time"}}
+			r.Checkers = []clients.Verdict{{Checker: "logs", Undecided: "ran out of time"}}
 		}},
 		"Shrunk      1 fault after 2 reruns\n            one line\n": {change: func(r *Report) {
 			r.Shrunk = &Shrunk{Faults: []string{"one line"}, Runs: 2}
@@ -310,10 +310,10 @@ func TestFormatsShowTheVerdict(t *testing.T) {
 		"warn|error program":   func(r *Report) { r.Problem = interrupted },
 		"warn|error program skipped 1. " + eastFails[3:]: func(r *Report) { r.Faults[0].Error = "full" },
 		"pass|skipped idle skipped slow": func(r *Report) {
-			r.Checkers = []clients.Verdict{{Judge: "idle"}, {Judge: "slow", Checked: 1, Undecided: "x"}, {Judge: "ok", Checked: 1}}
+			r.Checkers = []clients.Verdict{{Checker: "idle"}, {Checker: "slow", Checked: 1, Undecided: "x"}, {Checker: "ok", Checked: 1}}
 		},
 		"fail|skipped program failure logs": func(r *Report) {
-			r.Checkers = []clients.Verdict{{Judge: "logs", Checked: 1, Violation: "x"}}
+			r.Checkers = []clients.Verdict{{Checker: "logs", Checked: 1, Violation: "x"}}
 		},
 	} {
 		r := testRun{faults: eastFails, requests: "2 east down; 2.5 west ok", change: change}.report(t)

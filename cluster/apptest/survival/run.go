@@ -248,16 +248,16 @@ func (r *run) test(ctx context.Context) (err error) {
 	// chaos.Run calls Drive, which runs the command and decides when to inject each fault.
 	var driveErr error
 	checked, err := chaos.Run(ctx, r.cluster, chaos.Options{
-		Seed:     r.Seed,
-		For:      r.For,
-		Clients:  r.Clients,
-		Pace:     r.Pace,
-		Schedule: append(chaos.Schedule{}, r.Schedule...), // only to be validated; nil would generate one
-		Lag:      r.Lag,
-		Kept:     r.Running != nil,
-		History:  history,
-		Version:  r.Version,
-		Note:     r.Note,
+		Seed:        r.Seed,
+		For:         r.For,
+		Clients:     r.Clients,
+		Pace:        r.Pace,
+		Schedule:    append(chaos.Schedule{}, r.Schedule...), // only to be validated; nil would generate one
+		Lag:         r.Lag,
+		UserCluster: r.Running != nil,
+		History:     history,
+		Version:     r.Version,
+		Note:        r.Note,
 		Drive: func(ctx context.Context, inject func(context.Context, chaos.Fault) chaos.Applied) {
 			driveErr = r.drive(ctx, inject)
 		},
@@ -331,7 +331,7 @@ func (r *run) checkRecording(ctx context.Context) string {
 		h, err = recording.Load(r.recordingFile())
 	}
 	if err != nil {
-		r.report.Checkers = append(r.report.Checkers, clients.Verdict{Judge: "recording", Undecided: err.Error()})
+		r.report.Checkers = append(r.report.Checkers, clients.Verdict{Checker: "recording", Undecided: err.Error()})
 		return ""
 	}
 	r.report.recordedFaults = checkreport.NewRequests(h).Faults()

@@ -176,7 +176,7 @@ func TestRunMeetsEveryOutage(t *testing.T) {
 		t.Errorf("no requests were recorded: %v", err)
 	}
 	for _, checker := range []string{"linearizable", "settled"} {
-		if !slices.ContainsFunc(r.Checkers, func(v clients.Verdict) bool { return v.Judge == checker }) {
+		if !slices.ContainsFunc(r.Checkers, func(v clients.Verdict) bool { return v.Checker == checker }) {
 			t.Errorf("the checker %s has not run", checker)
 		}
 	}

@@ -82,7 +82,7 @@ func (r *Report) conclude(o *Options) {
 	case MeridianFailed:
 		v := r.Checkers[violated]
 		r.Summary = fmt.Sprintf("Meridian failed, not your program: its checker %q found that %s",
-			v.Judge, v.Violation)
+			v.Checker, v.Violation)
 	case Inconclusive:
 		r.Summary = "Inconclusive: " + r.Problem
 	case ProgramFailed:

@@ -326,7 +326,7 @@ func TestVerdict(t *testing.T) {
 		}},
 
 		{MeridianFailed, "not your program", testRun{exit: 1, change: func(r *Report) {
-			r.Checkers = []clients.Verdict{{Judge: "logs", Violation: "a write is lost"}}
+			r.Checkers = []clients.Verdict{{Checker: "logs", Violation: "a write is lost"}}
 		}}},
 	} {
 		c.run.faults = cmp.Or(c.run.faults, eastFails)
@@ -384,15 +384,15 @@ func TestFaultsInPlaceExcuseOnlyWhatTheyCanCause(t *testing.T) {
 		"settled,decrypt loop":              {partition},
 		"settled,decrypt loop,linearizable": {lag, rule},
 	} {
-		verdicts := []clients.Verdict{{Judge: "decrypts"}}
+		verdicts := []clients.Verdict{{Checker: "decrypts"}}
 		for _, checker := range []string{"settled", "decrypt loop", "linearizable", "logs"} {
-			verdicts = append(verdicts, clients.Verdict{Judge: checker, Violation: "wrong"})
+			verdicts = append(verdicts, clients.Verdict{Checker: checker, Violation: "wrong"})
 		}
 		inPlace.Excuse(verdicts)
 		var excused []string
 		for _, v := range verdicts {
 			if v.Violation == "" && v.Undecided != "" {
-				excused = append(excused, v.Judge)
+				excused = append(excused, v.Checker)
 			}
 		}
 		if got := strings.Join(excused, ","); got != want {

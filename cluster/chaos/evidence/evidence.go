@@ -74,7 +74,7 @@ func Collect(
 
 // SaveLogs copies the logs of the cluster's processes. Under `meridian serve`, the nodes have none of their own.
 func (e *Files) SaveLogs(c *client.Client) {
-	if supervisor, _ := process.Supervisor(c.Dir).Find(); supervisor.Shared {
+	if supervisor, _ := process.Supervisor(c.Dir).Find(); supervisor.WholeCluster {
 		return
 	}
 	dir := e.Recording + logsSuffix
@@ -123,7 +123,7 @@ func keysOf(v clients.Verdict) (keys []string) {
 		keys = append(keys, match[1:]...)
 	}
 	for _, e := range v.Example {
-		keys = append(keys, e.Ask.Key, e.Ask.Target, e.Answer.Key)
+		keys = append(keys, e.Request.Key, e.Request.Target, e.Response.Key)
 	}
 	return slices.DeleteFunc(keys, func(id string) bool { return id == "" })
 }

@@ -16,12 +16,12 @@ func TestViolatedKeys(t *testing.T) {
 		request = "99999999-2222-3333-4444-555555555555"
 	)
 	got := violatedKeys([]clients.Verdict{
-		{Judge: "logged", Violation: "DisableKey of key " + single + " was acknowledged as request " + request},
-		{Judge: "replicated", Violation: "000000000000/" + multi + " has two primaries"},
-		{Judge: "fresh", Violation: "an alias is stale", Example: []history.Entry{
-			{Ask: history.Request{Alias: "alias/a", Target: "new"}},
-			{Ask: history.Request{Alias: "alias/a"}, Answer: history.Response{Key: "old"}},
-			{Ask: history.Request{Key: multi}},
+		{Checker: "logged", Violation: "DisableKey of key " + single + " was acknowledged as request " + request},
+		{Checker: "replicated", Violation: "000000000000/" + multi + " has two primaries"},
+		{Checker: "fresh", Violation: "an alias is stale", Example: []history.Entry{
+			{Request: history.Request{Alias: "alias/a", Target: "new"}},
+			{Request: history.Request{Alias: "alias/a"}, Response: history.Response{Key: "old"}},
+			{Request: history.Request{Key: multi}},
 		}},
 	})
 	if want := []string{single, multi, "new", "old"}; !slices.Equal(got, want) {
@@ -33,9 +33,9 @@ func TestEveryKeyOfTheSummaryHasEvents(t *testing.T) {
 	var many clients.Verdict
 	many.Violation = "a list is stale"
 	for i := range 2 * maxViolatedKeys {
-		many.Example = append(many.Example, history.Entry{Ask: history.Request{Key: strconv.Itoa(i)}})
+		many.Example = append(many.Example, history.Entry{Request: history.Request{Key: strconv.Itoa(i)}})
 	}
-	got := violatedKeys([]clients.Verdict{many, {Judge: "settled", Violation: "key " + summarizedKey + " is waiting"}})
+	got := violatedKeys([]clients.Verdict{many, {Checker: "settled", Violation: "key " + summarizedKey + " is waiting"}})
 	if !slices.Contains(got, summarizedKey) {
 		t.Errorf("got the keys %q, which lack that of the second checker", got)
 	}

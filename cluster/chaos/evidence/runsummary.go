@@ -21,7 +21,7 @@ func SummarizeRun(r *chaos.Report, again report.Rerun, footer ...string) []strin
 	switch {
 	case r.Violated() || r.Undecided():
 		return Summarize(r.Verdicts, append(footer, again.Line(r.Seed))...)
-	case r.Worked == 0 && r.Stopped == "":
+	case r.InjectedCount == 0 && r.Stopped == "":
 		return []string{noFault}
 	}
 	return nil

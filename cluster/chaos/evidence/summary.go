@@ -92,7 +92,7 @@ var grantID = regexp.MustCompile(`\b[0-9a-f]{64}\b`)
 
 // newFinding takes the place from the verdict's subject, or its wrong response, or else its text and its requests.
 func newFinding(v clients.Verdict) finding {
-	f := finding{checker: v.Judge, violated: v.Violation != "", text: cmp.Or(v.Violation, v.Undecided)}
+	f := finding{checker: v.Checker, violated: v.Violation != "", text: cmp.Or(v.Violation, v.Undecided)}
 	f.text = grantID.ReplaceAllStringFunc(f.text, func(id string) string { return view.Truncate(id, shortKeyWidth) })
 	f.tally = v.Violations.String()
 	if f.tally != "" {

@@ -20,16 +20,16 @@ const summarizedKey = "mrk-0123456789abcdef0123456789abcdef"
 
 func TestSummaryBeginsWithNodes(t *testing.T) {
 	got := Summarize([]clients.Verdict{
-		{Judge: "audit", Undecided: "cannot read eu-west-1/2"},
-		{Judge: "sessions", Checked: 1},
-		{Judge: "fresh", Violation: "key " + summarizedKey + " was stale\nrerun: forged", Wrong: 2, Example: []history.Entry{
+		{Checker: "audit", Undecided: "cannot read eu-west-1/2"},
+		{Checker: "sessions", Checked: 1},
+		{Checker: "fresh", Violation: "key " + summarizedKey + " was stale\nrerun: forged", Wrong: 2, Example: []history.Entry{
 			{Region: "us-east-1", Node: "us-east-1/1"},
 			{Region: "eu-west-1", Node: "eu-west-1/3"},
 		}},
-		{Judge: "effects", Violation: "ap-southeast-2 at 3.000 s: no effect"},
-		{Judge: "exits", Violation: "node us-east-1/2 stopped by itself"},
-		{Judge: "exits", Violation: "node us-east-1/2 recovered from a panic"},
-		{Judge: "exits", Violation: "node us-east-1/3 stopped by itself"},
+		{Checker: "effects", Violation: "ap-southeast-2 at 3.000 s: no effect"},
+		{Checker: "exits", Violation: "node us-east-1/2 stopped by itself"},
+		{Checker: "exits", Violation: "node us-east-1/2 recovered from a panic"},
+		{Checker: "exits", Violation: "node us-east-1/3 stopped by itself"},
 	}, "the footer")
 	want := []string{
 		"violated: exits, node us-east-1/2, node us-east-1/3",
@@ -49,9 +49,9 @@ func TestSummaryBeginsWithNodes(t *testing.T) {
 
 func TestSummaryBeginsWithBrokenInvariant(t *testing.T) {
 	got := Summarize([]clients.Verdict{
-		{Judge: "responses", Violation: "a symptom"},
-		{Judge: "effects", Violation: "a consequence"},
-		{Judge: "invariants", Violation: "the cause"},
+		{Checker: "responses", Violation: "a symptom"},
+		{Checker: "effects", Violation: "a consequence"},
+		{Checker: "invariants", Violation: "the cause"},
 	})
 	if want := "violated: invariants"; got[0] != want {
 		t.Errorf("the summary begins with %q, want %q", got[0], want)
@@ -60,7 +60,7 @@ func TestSummaryBeginsWithBrokenInvariant(t *testing.T) {
 
 // If two reads contradict each other, the checker does not know which is wrong.
 func TestSummaryNamesNodesOfConflict(t *testing.T) {
-	got := Summarize([]clients.Verdict{{Judge: "fresh", Violation: "stale in eu-west-1", Example: []history.Entry{
+	got := Summarize([]clients.Verdict{{Checker: "fresh", Violation: "stale in eu-west-1", Example: []history.Entry{
 		{Region: "eu-west-1"},
 		{Region: "eu-west-1", Node: "eu-west-1/2"},
 		{Region: "eu-west-1", Node: "eu-west-1/3"},
@@ -76,7 +76,7 @@ func TestSummaryPrefersSubjectToText(t *testing.T) {
 		"node us-east-1/1, node us-east-1/3": {Nodes: []string{"us-east-1/1", "us-east-1/3"}},
 		"key first, Region us-east-1":        {Keys: []string{"first", "second"}, Region: "us-east-1"},
 	} {
-		verdicts := []clients.Verdict{{Judge: "logs", Violation: text, Subject: subject}}
+		verdicts := []clients.Verdict{{Checker: "logs", Violation: text, Subject: subject}}
 		if got := Summarize(verdicts)[0]; got != "violated: logs, "+want {
 			t.Errorf("got the heading %q, want it to name %s", got, want)
 		}
@@ -89,7 +89,7 @@ func TestSummaryPrefersSubjectToText(t *testing.T) {
 func TestSummaryFitsAndNamesEveryChecker(t *testing.T) {
 	var verdicts []clients.Verdict
 	for n := range 21 {
-		verdicts = append(verdicts, clients.Verdict{Judge: fmt.Sprintf("c%02d", n), Violation: strings.Repeat("long ", 200)})
+		verdicts = append(verdicts, clients.Verdict{Checker: fmt.Sprintf("c%02d", n), Violation: strings.Repeat("long ", 200)})
 		lines := Summarize(verdicts, "one footer", "another")
 		if len(lines) > maxSummaryLines {
 			t.Errorf("%d checkers take %d lines", len(verdicts), len(lines))
@@ -100,8 +100,8 @@ func TestSummaryFitsAndNamesEveryChecker(t *testing.T) {
 			}
 		}
 		for _, v := range verdicts {
-			if !strings.Contains(strings.Join(lines, "\n"), v.Judge) {
-				t.Errorf("the summary of %d checkers lacks %s", len(verdicts), v.Judge)
+			if !strings.Contains(strings.Join(lines, "\n"), v.Checker) {
+				t.Errorf("the summary of %d checkers lacks %s", len(verdicts), v.Checker)
 			}
 		}
 	}
@@ -109,9 +109,9 @@ func TestSummaryFitsAndNamesEveryChecker(t *testing.T) {
 
 func TestSummaryKeepsTextOfFirstFinding(t *testing.T) {
 	cause := strings.Repeat("long ", 30) + "cause"
-	verdicts := []clients.Verdict{{Judge: "exits", Violation: cause}}
+	verdicts := []clients.Verdict{{Checker: "exits", Violation: cause}}
 	for n := range 20 {
-		verdicts = append(verdicts, clients.Verdict{Judge: fmt.Sprintf("c%02d", n), Violation: "a symptom"})
+		verdicts = append(verdicts, clients.Verdict{Checker: fmt.Sprintf("c%02d", n), Violation: "a symptom"})
 		lines := Summarize(verdicts, "one footer", "another")
 		if got := strings.Join(strings.Fields(lines[1]+lines[2]), " "); got != cause {
 			t.Errorf("with %d checkers, the first has the text %q, want %q", len(verdicts), got, cause)
@@ -120,7 +120,7 @@ func TestSummaryKeepsTextOfFirstFinding(t *testing.T) {
 }
 
 func TestSummaryShortensGrantID(t *testing.T) {
-	got := Summarize([]clients.Verdict{{Judge: "fresh", Violation: "grant " + strings.Repeat("ab", 32) + " is stale"}})
+	got := Summarize([]clients.Verdict{{Checker: "fresh", Violation: "grant " + strings.Repeat("ab", 32) + " is stale"}})
 	if want := "    grant abababababab… is stale"; got[1] != want {
 		t.Errorf("got the details %q, want %q", got[1], want)
 	}
@@ -128,7 +128,7 @@ func TestSummaryShortensGrantID(t *testing.T) {
 
 func TestSummaryOfAPass(t *testing.T) {
 	for name, test := range map[string]struct{ got, want []string }{
-		"with a fault":    {SummarizeRun(&chaos.Report{Worked: 1}, report.Rerun{}), nil},
+		"with a fault":    {SummarizeRun(&chaos.Report{InjectedCount: 1}, report.Rerun{}), nil},
 		"without a fault": {SummarizeRun(&chaos.Report{}, report.Rerun{}), []string{noFault}},
 		"interrupted":     {SummarizeRun(&chaos.Report{Stopped: "1s"}, report.Rerun{}), nil},
 		"a search":        {SummarizeSearch(SearchOutcome{Seeds: 2, Faults: 1}, report.Rerun{}), nil},
@@ -151,7 +151,7 @@ func TestSummaryOfASearch(t *testing.T) {
 		t.Errorf("without a report (-want +got):\n%s", diff)
 	}
 
-	outcome.Failure = &chaos.Report{Seed: 9, Verdicts: []clients.Verdict{{Judge: "progress", Undecided: "late"}}}
+	outcome.Failure = &chaos.Report{Seed: 9, Verdicts: []clients.Verdict{{Checker: "progress", Undecided: "late"}}}
 	outcome.Recording = "run.jsonl"
 	want = []string{
 		"undecided: progress", "    late", "seeds that did not pass: 3, 9",
@@ -164,8 +164,8 @@ func TestSummaryOfASearch(t *testing.T) {
 
 func TestSummaryBeginsWithRepeatedWrites(t *testing.T) {
 	got := Summarize([]clients.Verdict{
-		{Judge: "linearizable", Violation: "a stale read"},
-		{Judge: "logged", Violation: "executed twice", Violations: clients.Tally{"DisableKey": 2, "TagResource": 7}},
+		{Checker: "linearizable", Violation: "a stale read"},
+		{Checker: "logged", Violation: "executed twice", Violations: clients.Tally{"DisableKey": 2, "TagResource": 7}},
 	})
 	want := []string{
 		"violated: logged",
@@ -180,8 +180,8 @@ func TestSummaryBeginsWithRepeatedWrites(t *testing.T) {
 
 func TestCrowdedSummaryKeepsCounts(t *testing.T) {
 	got := Summarize([]clients.Verdict{
-		{Judge: "logs", Violation: strings.Repeat("long ", 50)},
-		{Judge: "fresh", Violation: "a stale read", Violations: clients.Tally{"Encrypt": 2}},
+		{Checker: "logs", Violation: strings.Repeat("long ", 50)},
+		{Checker: "fresh", Violation: "a stale read", Violations: clients.Tally{"Encrypt": 2}},
 	}, make([]string, maxSummaryLines-4)...)
 	if want := "violated: fresh, 2 violations (2 Encrypt)"; got[3] != want {
 		t.Errorf("the second checker has the line %q, want %q", got[3], want)

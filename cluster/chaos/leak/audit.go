@@ -16,7 +16,7 @@ import (
 // Audit waits until ctx is done and then checks that no canary secret leaked into the cluster's
 // files or into an HTTP endpoint that requires no authentication.
 func (c Canary) Audit(ctx context.Context, target *operate.Cluster) clients.Verdict {
-	v := clients.Verdict{Judge: "secrets", Unit: "files"}
+	v := clients.Verdict{Checker: "secrets", Unit: "files"}
 	<-ctx.Done()
 	after := context.WithoutCancel(ctx)
 	// Copy the files of remote nodes into the cluster's directory until Audit returns, so that Search sees

@@ -38,8 +38,8 @@ func (c Canary) Replicate(ctx context.Context, to *client.Client, home *layout.R
 	if err != nil {
 		return err
 	}
-	if seeded.Fault != nil {
-		return seeded.Fault
+	if seeded.Err != nil {
+		return seeded.Err
 	}
 
 	for _, region := range to.File.Names() {

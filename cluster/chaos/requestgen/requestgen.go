@@ -65,18 +65,18 @@ type Step struct {
 	// Operation is the name of a KMS operation. Encrypt and Decrypt also stand for their counterparts on other kinds
 	// of key, such as Sign and Verify. If the key has not yet produced what the operation needs, such as a ciphertext
 	// or a grant, the step produces that instead.
-	Operation string
-	Region    string
-	Other     string // the Region of a new replica or primary
-	Alias     string // the alias to change, or to name the key by
-	ByAlias   bool   // name the key by Alias, if the operation allows that
-	Guest     bool   // the caller does not own the key
-	Text      string // for descriptions, tag values and statement IDs; letters, digits and spaces
-	Plaintext []byte // for Encrypt
-	To        *Key   // the destination of ReEncrypt; if nil, the key itself
-	Pick      int    // selects a saved ciphertext, signature or grant; 0 is the latest
-	Seed      uint64 // decides the generator's choices
-	Variant   Variant
+	Operation    string
+	Region       string
+	Other        string // the Region of a new replica or primary
+	Alias        string // the alias to change, or to name the key by
+	ByAlias      bool   // name the key by Alias, if the operation allows that
+	CrossAccount bool   // the caller does not own the key
+	Text         string // for descriptions, tag values and statement IDs; letters, digits and spaces
+	Plaintext    []byte // for Encrypt
+	To           *Key   // the destination of ReEncrypt; if nil, the key itself
+	Pick         int    // selects a saved ciphertext, signature or grant; 0 is the latest
+	Seed         uint64 // decides the generator's choices
+	Variant      Variant
 }
 
 // A Variant asks for parameters that the generator's own choices rarely or never give.

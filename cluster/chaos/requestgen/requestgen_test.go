@@ -163,7 +163,7 @@ func TestLaterStepsUseResponses(t *testing.T) {
 	do(Step{Operation: "Decrypt"}, nil, `Decrypt .*{"CiphertextBlob":"second"}`)
 	do(Step{Operation: "Decrypt", Pick: 1}, nil, `Decrypt .*{"CiphertextBlob":"first"}`)
 	for range maxSaved {
-		do(Step{Operation: "Encrypt", Guest: true}, object{"CiphertextBlob": "c"}, `Encrypt 222222222222 .*:key/key".*`)
+		do(Step{Operation: "Encrypt", CrossAccount: true}, object{"CiphertextBlob": "c"}, `Encrypt 222222222222 .*:key/key".*`)
 	}
 	if n := k.Ciphertexts(); n != maxSaved {
 		t.Errorf("%d ciphertexts are saved, want %d", n, maxSaved)

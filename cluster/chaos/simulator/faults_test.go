@@ -25,11 +25,11 @@ func playSchedule(t *testing.T, regions, nodes int, text string) *Result {
 		t.Fatal(err)
 	}
 	late := slices.ContainsFunc(result.Faults, func(a chaos.Applied) bool { return a.OverrunError != "" })
-	if result.Word() != "ok" {
-		t.Fatalf("verdict = %s, want ok:\n%s", result.Word(), result.Report)
+	if result.Result() != "ok" {
+		t.Fatalf("verdict = %s, want ok:\n%s", result.Result(), result.Report)
 	}
-	if result.Worked != len(schedule) {
-		t.Fatalf("%d of %d faults took effect, want all: %+v", result.Worked, len(schedule), result.Faults)
+	if result.InjectedCount != len(schedule) {
+		t.Fatalf("%d of %d faults took effect, want all: %+v", result.InjectedCount, len(schedule), result.Faults)
 	}
 	if late {
 		t.Fatalf("a fault was late: %+v", result.Faults)
@@ -100,8 +100,8 @@ func TestTuningReachesTheServer(t *testing.T) {
 	if err != nil {
 		t.Fatalf("Run: %v", err)
 	}
-	if result.Word() != "ok" {
-		t.Fatalf("verdict = %s, want ok:\n%s", result.Word(), result.Report)
+	if result.Result() != "ok" {
+		t.Fatalf("verdict = %s, want ok:\n%s", result.Result(), result.Report)
 	}
 	for _, want := range []string{"reader us-east-1/2 ", "no-response: ", "ThrottlingException"} {
 		if !strings.Contains(string(result.Files[AccountFile]), want) {
@@ -127,7 +127,7 @@ func TestConvergeEndsActiveFaultsAndDelaysLaterOnes(t *testing.T) {
 	if gap := time.Duration(rotate.Begin - converge.End).Round(time.Millisecond); gap != 100*time.Millisecond {
 		t.Errorf("the next fault began %s after convergence", gap)
 	}
-	converged := slices.IndexFunc(result.Verdicts, func(v clients.Verdict) bool { return v.Judge == "settled" })
+	converged := slices.IndexFunc(result.Verdicts, func(v clients.Verdict) bool { return v.Checker == "settled" })
 	if v := result.Verdicts[converged]; v.Checked != 4 {
 		t.Errorf("want both links checked twice: %v", v)
 	}

@@ -38,11 +38,11 @@ func TestNodesExitOnBadDisks(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if result.Word() != "ok" {
-		t.Errorf("verdict = %s, want ok:\n%s", result.Word(), result.Report)
+	if result.Result() != "ok" {
+		t.Errorf("verdict = %s, want ok:\n%s", result.Result(), result.Report)
 	}
-	if result.Worked != len(schedule) {
-		t.Errorf("%d of %d faults took effect, want all: %+v", result.Worked, len(schedule), result.Faults)
+	if result.InjectedCount != len(schedule) {
+		t.Errorf("%d of %d faults took effect, want all: %+v", result.InjectedCount, len(schedule), result.Faults)
 	}
 	for _, want := range []string{
 		"the power is off", "exited: .*no space left", "exited: .*input/output error",
@@ -71,7 +71,7 @@ func TestPowerLossDropsUnsyncedWrites(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if result.Word() != "ok" {
+	if result.Result() != "ok" {
 		t.Error(result.Report)
 	}
 	for _, want := range []string{"during a sync of raft/raft.db", "the disk loses .* of audit/00000001.jsonl"} {

@@ -85,7 +85,7 @@ var specificity = map[string]int{
 // Violation returns the verdict with the most specific violation, or an empty one.
 func (r *Result) Violation() (best clients.Verdict) {
 	for _, v := range r.Verdicts {
-		if v.Violation != "" && (best.Violation == "" || specificity[v.Judge] > specificity[best.Judge]) {
+		if v.Violation != "" && (best.Violation == "" || specificity[v.Checker] > specificity[best.Checker]) {
 			best = v
 		}
 	}
@@ -99,7 +99,7 @@ func (r *Result) violatedAt() (at time.Duration, known bool) {
 	for _, e := range v.Example {
 		end = max(end, e.End)
 	}
-	switch v.Judge {
+	switch v.Checker {
 	case "exits":
 		end = int64(r.ExitedAt)
 	case "decrypt loop":
@@ -116,11 +116,11 @@ func (r *Result) violatedAt() (at time.Duration, known bool) {
 // problem returns the most specific violation or, if there is none, the first checker that could not decide.
 func (r *Result) problem() string {
 	if v := r.Violation(); v.Violation != "" {
-		return v.Judge + ": " + v.Violation
+		return v.Checker + ": " + v.Violation
 	}
 	for _, v := range r.Verdicts {
 		if v.Undecided != "" {
-			return v.Judge + " is undecided: " + v.Undecided
+			return v.Checker + " is undecided: " + v.Undecided
 		}
 	}
 	return ""
@@ -251,7 +251,7 @@ func readResult(dir string, t Trial, output []byte, exitErr error) (*Result, err
 	result.Trial = t
 	if exitErr != nil {
 		violation := cmp.Or(string(crash), exitErr.Error())
-		result.Verdicts = append(result.Verdicts, clients.Verdict{Judge: "process", Violation: violation})
+		result.Verdicts = append(result.Verdicts, clients.Verdict{Checker: "process", Violation: violation})
 		result.Files[LogFile] = append(result.Files[LogFile], output...)
 	}
 	return result, nil

@@ -132,7 +132,7 @@ func (s *searchState) record(t Trial, r *Result, rechecked bool, err error) {
 	if err == nil {
 		s.summary.add(r, rechecked)
 		s.summary.AddSeed(t.Seed, r.Report, r.problem(), r.CPU)
-		line += fmt.Sprintf(" %s, fingerprint %s: %s", r.Word(), r.Fingerprint, t)
+		line += fmt.Sprintf(" %s, fingerprint %s: %s", r.Result(), r.Fingerprint, t)
 	} else {
 		s.err = cmp.Or(s.err, err)
 		s.summary.Problems[t.Seed] = err.Error()
@@ -162,7 +162,7 @@ func (s *Summary) add(r *Result, rechecked bool) {
 		s.Rechecked++
 	}
 	s.Calls += r.Calls
-	s.Faults += r.Worked
+	s.Faults += r.InjectedCount
 	s.Simulated += time.Duration(r.End)
 	s.CPU += r.CPU
 	for name, count := range r.Situations {

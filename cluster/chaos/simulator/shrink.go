@@ -44,7 +44,7 @@ func (s *shrinker) try(orders int, change func(*Trial)) bool {
 			return false
 		}
 		s.runs++
-		if result.Violation().Judge == s.best.Violation().Judge {
+		if result.Violation().Checker == s.best.Violation().Checker {
 			s.best = result
 			return true
 		}

@@ -26,7 +26,7 @@ func TestShrinkFindsTheOneFault(t *testing.T) {
 		report := &chaos.Report{LoadBegin: int64(time.Second)}
 		if has(t, cause) && (has(t, earlier) || t.Interleaving%6 == 5) {
 			example := []history.Entry{{End: int64(7500 * time.Millisecond)}}
-			report.Verdicts = []clients.Verdict{{Judge: "linearizable", Violation: "x", Example: example}}
+			report.Verdicts = []clients.Verdict{{Checker: "linearizable", Violation: "x", Example: example}}
 		}
 		return &Result{Trial: t, Report: report}, nil
 	}
@@ -56,7 +56,7 @@ func TestShrunkTrialNamesTheSettingsThatItNeeds(t *testing.T) {
 	play := func(t Trial) (*Result, error) {
 		report := new(chaos.Report)
 		if t.Tuning.Election != 0 && t.Tuning.ReadReplica && t.Tuning.Limits.CachedKeys != 0 && len(t.Operations) > 0 {
-			report.Verdicts = []clients.Verdict{{Judge: "fresh", Violation: "x"}}
+			report.Verdicts = []clients.Verdict{{Checker: "fresh", Violation: "x"}}
 		}
 		return &Result{Trial: t, Report: report}, nil
 	}
@@ -79,9 +79,9 @@ func TestGeneratedFaultsLoadAsASchedule(t *testing.T) {
 }
 
 func TestExitIsTheFirstViolation(t *testing.T) {
-	verdicts := []clients.Verdict{{Judge: "fresh"}, {Judge: "settled", Violation: "x"}, {Judge: "exits", Violation: "y"}}
+	verdicts := []clients.Verdict{{Checker: "fresh"}, {Checker: "settled", Violation: "x"}, {Checker: "exits", Violation: "y"}}
 	r := &Result{Report: &chaos.Report{Verdicts: verdicts, LoadBegin: 1}, ExitedAt: 5}
-	if at, known := r.violatedAt(); r.Violation().Judge != "exits" || at != 4 || !known {
+	if at, known := r.violatedAt(); r.Violation().Checker != "exits" || at != 4 || !known {
 		t.Errorf("got %s at %d", r.Violation(), at)
 	}
 }

@@ -88,13 +88,13 @@ func TestSeedsWidenTheSearch(t *testing.T) {
 func TestHeadlineIsTheMostSpecificViolation(t *testing.T) {
 	result := Result{Report: new(chaos.Report)}
 	for _, checker := range []string{"linearizable", "fresh", "responses", "invariants", "exits"} {
-		result.Verdicts = append(result.Verdicts, clients.Verdict{Judge: checker, Violation: "x"})
-		if got := result.Violation().Judge; got != checker {
+		result.Verdicts = append(result.Verdicts, clients.Verdict{Checker: checker, Violation: "x"})
+		if got := result.Violation().Checker; got != checker {
 			t.Errorf("the headline is from %s, want %s", got, checker)
 		}
 	}
 	slices.Reverse(result.Verdicts)
-	if got := result.Violation().Judge; got != "exits" {
+	if got := result.Violation().Checker; got != "exits" {
 		t.Errorf("in reverse order, the headline is from %s", got)
 	}
 }
@@ -123,7 +123,7 @@ func TestShrinkKeepsTheSameViolation(t *testing.T) {
 		if killed && hasNode && slices.Contains(t.Operations, operation) && t.Clients > 1 {
 			checker = "linearizable"
 		}
-		verdicts := []clients.Verdict{{Judge: checker, Violation: "x"}}
+		verdicts := []clients.Verdict{{Checker: checker, Violation: "x"}}
 		return &Result{Trial: t, Report: &chaos.Report{Verdicts: verdicts}}, nil
 	}
 	s := shrinker{play: play, progress: func(int, Trial) {}}

@@ -91,15 +91,15 @@ func (d *Duration) UnmarshalText(text []byte) error {
 
 // Settings are the parts of a trial that the user chose. The seed decides those that are zero.
 type Settings struct {
-	Regions  []string
-	Nodes    int
-	For      time.Duration
-	Clients  int
-	Pace     time.Duration
-	Kinds    []chaos.Kind
-	Schedule chaos.Schedule // implies the default cluster and tuning
-	Lag      *lagprofile.Profile
-	Plant    bool
+	Regions       []string
+	Nodes         int
+	For           time.Duration
+	Clients       int
+	Pace          time.Duration
+	Kinds         []chaos.Kind
+	Schedule      chaos.Schedule // implies the default cluster and tuning
+	Lag           *lagprofile.Profile
+	FakeLostWrite bool
 }
 
 // Trial returns the simulated test for a seed: a random cluster, workload and fault schedule, overridden
@@ -123,7 +123,7 @@ func (s Settings) Trial(seed uint64) Trial {
 		t.For = Duration(s.Schedule.End() + 5*time.Second)
 	}
 	t.Seed = seed
-	t.FakeLostWrite = s.Plant
+	t.FakeLostWrite = s.FakeLostWrite
 	t.Nodes = cmp.Or(s.Nodes, t.Nodes)
 	if len(s.Regions) > 0 {
 		t.Regions = s.Regions

@@ -116,7 +116,7 @@ func classify(h *history.History, faults []Fault) []request {
 // get the requests in order of start time, because it learns from the successful ones which key each
 // ciphertext has and which replicas are still being created.
 func (c *classifier) classify(e *history.Entry) (result, []string) {
-	keyID := cmp.Or(e.Ask.Key, e.Answer.Key, c.keys[e.Ask.Blob])
+	keyID := cmp.Or(e.Request.Key, e.Response.Key, c.keys[e.Request.Blob])
 	target := replica{keyID, e.Region}
 	if e.Outcome == history.OK {
 		c.observe(e, target)
@@ -161,7 +161,7 @@ func (c *classifier) classify(e *history.Entry) (result, []string) {
 func (c *classifier) lacksKey(e *history.Entry, key string) bool {
 	switch e.Code {
 	case kmsapi.AccessDeniedException:
-		return e.Ask.Key == "" // only the ciphertext named the key
+		return e.Request.Key == "" // only the ciphertext named the key
 	case kmsapi.KMSInvalidStateException:
 		return !c.imported[key]
 	}
@@ -170,15 +170,15 @@ func (c *classifier) lacksKey(e *history.Entry, key string) bool {
 
 // observe tracks which key each ciphertext has, and which replicas have yet to become usable.
 func (c *classifier) observe(e *history.Entry, at replica) {
-	if e.Answer.Blob != "" {
-		c.keys[e.Answer.Blob] = at.key
+	if e.Response.Blob != "" {
+		c.keys[e.Response.Blob] = at.key
 	}
-	if e.Answer.Origin != "" {
+	if e.Response.Origin != "" {
 		c.imported[at.key] = true
 	}
 	if e.Operation == "ReplicateKey" {
-		c.underway[replica{at.key, e.Ask.ToRegion}] = e.End
-	} else if e.Answer.State != "Creating" {
+		c.underway[replica{at.key, e.Request.ToRegion}] = e.End
+	} else if e.Response.State != "Creating" {
 		delete(c.underway, at)
 	}
 }
@@ -227,7 +227,7 @@ func (c *classifier) causes(e *history.Entry, region string, since int64, releva
 func (f Fault) canFail(e *history.Entry) bool {
 	local := f.Region == e.Region
 	op, known := kmsapi.Lookup(e.Operation)
-	needsPeer := known && op.Mutating() && strings.HasPrefix(e.Ask.Key, "mrk-")
+	needsPeer := known && op.Mutating() && strings.HasPrefix(e.Request.Key, "mrk-")
 	switch f.Kind {
 	case faultlog.Clock, faultlog.Lag, faultlog.Consistency, faultlog.Identity:
 		return false

@@ -37,7 +37,7 @@ func TestCheckShowsEveryRequest(t *testing.T) {
 	created := history.Response{Key: "k", State: "Enabled", Material: strings.Repeat("8f79", 16)}
 	checkPage(t, &history.History{
 		Entries: []history.Entry{
-			{Operation: "CreateKey", Region: "r", Start: 1, End: 2, Outcome: history.OK, Answer: created, Line: 2},
+			{Operation: "CreateKey", Region: "r", Start: 1, End: 2, Outcome: history.OK, Response: created, Line: 2},
 			{Operation: "ListKeys", Region: "r", Start: 5, End: 2e9, Outcome: history.OK, Level: "strong", Line: 4},
 		},
 		Injected: []history.Entry{{
@@ -170,10 +170,10 @@ func TestRates(t *testing.T) {
 
 func TestWorstResultIsTheVerdict(t *testing.T) {
 	verdicts := []clients.Verdict{
-		{Judge: "decrypts"},
-		{Judge: "logs", Checked: 3, Unit: "nodes"},
-		{Judge: "fresh", Checked: 1, Undecided: "out of time"},
-		{Judge: "sessions", Checked: 2, Violation: "a stale read"},
+		{Checker: "decrypts"},
+		{Checker: "logs", Checked: 3, Unit: "nodes"},
+		{Checker: "fresh", Checked: 1, Undecided: "out of time"},
+		{Checker: "sessions", Checked: 2, Violation: "a stale read"},
 	}
 	for i, want := range []string{
 		"warn: Nothing to check. 0 of 1 checker passed. Skipped: decrypts. [skipped ] []",
@@ -197,8 +197,8 @@ func TestWorstResultIsTheVerdict(t *testing.T) {
 }
 
 func TestSkippedRequestsAreExplained(t *testing.T) {
-	c := &clients.Coverage{Completed: 9, Judged: 7, Skipped: []clients.SkipCount{{Reason: "no model", Requests: 2}}}
-	verdicts := []clients.Verdict{{Judge: "logs"}, {Judge: "linearizable", Coverage: c}}
+	c := &clients.Coverage{Completed: 9, Checked: 7, Skipped: []clients.SkipCount{{Reason: "no model", Requests: 2}}}
+	verdicts := []clients.Verdict{{Checker: "logs"}, {Checker: "linearizable", Coverage: c}}
 	if got := NewPage("Test", verdicts).Summary; !strings.Contains(got, "judged 7 of the 9 requests") {
 		t.Errorf("the summary is %q", got)
 	}
@@ -210,7 +210,7 @@ func TestSkippedRequestsAreExplained(t *testing.T) {
 func TestLongCounterexampleIsListedInFull(t *testing.T) {
 	read := history.Entry{Operation: "DescribeKey", Start: 5e6, End: 7e6, Outcome: history.OK}
 	example := slices.Repeat([]history.Entry{read}, maxTimeline+1)
-	p := NewPage("Test", []clients.Verdict{{Judge: "sessions", Violation: "a stale read", Example: example}})
+	p := NewPage("Test", []clients.Verdict{{Checker: "sessions", Violation: "a stale read", Example: example}})
 	plot, table := p.Sections[0].Blocks[1].(report.Plot), p.Sections[0].Blocks[2].(report.Table)
 	if len(plot.Lanes) != 40 || !strings.HasSuffix(plot.Title, ": the first 40 of 41") || len(table.Rows) != 41 {
 		t.Errorf("got %d lanes in %q, and %d rows", len(plot.Lanes), plot.Title, len(table.Rows))

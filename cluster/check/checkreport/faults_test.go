@@ -211,7 +211,7 @@ func TestCauses(t *testing.T) {
 		key := history.Request{Key: "mrk-1"}
 		h := &history.History{}
 		succeed := func(op, region string, request history.Request, response history.Response) {
-			e := history.Entry{Operation: op, Region: region, Outcome: history.OK, Ask: request, Answer: response}
+			e := history.Entry{Operation: op, Region: region, Outcome: history.OK, Request: request, Response: response}
 			if region != "early" {
 				e.Start, e.End = 9*second, 9*second+second/2
 			}
@@ -232,7 +232,7 @@ func TestCauses(t *testing.T) {
 		}
 		h.Entries = append(h.Entries, history.Entry{
 			Operation: c.op, Region: c.region, Start: c.at * second, End: c.at * second,
-			Outcome: history.Rejected, Code: c.code, Ask: key,
+			Outcome: history.Rejected, Code: c.code, Request: key,
 		})
 		got := classify(h, []Fault{c.fault})[len(h.Entries)-1]
 		wantBlame := c.want == failedByFault || (c.want == early && c.fault.Region == "")

@@ -257,7 +257,7 @@ func requestTable(caption string, requests []request) report.Table {
 		Wide:    true,
 	}
 	for _, r := range requests {
-		operation := report.Cell{Text: r.Operation, Note: fields(r.Ask)}
+		operation := report.Cell{Text: r.Operation, Note: fields(r.Request)}
 		if r.Level != "" {
 			operation.Text += " (" + r.Level + ")"
 		}
@@ -277,7 +277,7 @@ func (r request) resultCell() report.Cell {
 	cell := results[r.result]
 	var notes []string
 	if r.result == succeeded {
-		notes = append(notes, fields(r.Answer))
+		notes = append(notes, fields(r.Response))
 	} else {
 		cell.Text = errorName(r.Entry)
 	}

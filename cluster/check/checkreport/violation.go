@@ -12,7 +12,7 @@ import (
 
 // violation presents what a checker found, with its counterexample if it has one.
 func violation(v clients.Verdict, faults []Fault) []report.Block {
-	facts := report.Facts{{Name: "Expected", Value: properties[v.Judge]}, {Name: "Found", Value: v.Violation}}
+	facts := report.Facts{{Name: "Expected", Value: properties[v.Checker]}, {Name: "Found", Value: v.Violation}}
 	if tally := v.Violations.String(); tally != "" {
 		facts = append(facts, report.Fact{Name: "In all", Value: tally})
 	}
@@ -45,7 +45,7 @@ func violation(v clients.Verdict, faults []Fault) []report.Block {
 
 // notesAreLog reports whether a verdict's notes are the end of a crashed node's log.
 func notesAreLog(v clients.Verdict) bool {
-	return v.Judge == "exits" && v.Violation != "" && len(v.Notes) > 0
+	return v.Checker == "exits" && v.Violation != "" && len(v.Notes) > 0
 }
 
 // activeLanes returns the lanes of the faults that overlap the window, cut to it, on an axis of milliseconds.

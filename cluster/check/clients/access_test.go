@@ -89,7 +89,7 @@ func TestAccess(t *testing.T) {
 			"converged +unjudged",
 		},
 		"a denied grantee with constraints": {
-			useGrant, both(failLast(denied), editAt(2, func(e *history.Entry) { e.Ask.Constrained = true })), mayBeLate,
+			useGrant, both(failLast(denied), editAt(2, func(e *history.Entry) { e.Request.Constrained = true })), mayBeLate,
 		},
 		"a denied grantee under a lag profile": {useGrant, both(failLast(denied), mark(history.KindLag)), mayBeLate},
 		"a denied grantee under stale reads":   {useGrant, both(failLast(denied), mark("consistency")), mayBeLate},
@@ -97,7 +97,7 @@ func TestAccess(t *testing.T) {
 			creation := h.Entries[len(h.Entries)-2]
 			revocation := history.Entry{
 				Client: "other", Region: east, Operation: "RevokeGrant", Start: creation.End + 1, End: creation.End + 1,
-				Outcome: history.Unknown, Ask: history.Request{Key: creation.Ask.Key, Grant: creation.Answer.Grant},
+				Outcome: history.Unknown, Request: history.Request{Key: creation.Request.Key, Grant: creation.Response.Grant},
 			}
 			h.Entries = append(h.Entries, revocation)
 		}), mayBeLate},
@@ -164,7 +164,7 @@ accounts:
 				key, _ := s.create(input{})
 				s.encrypt("", key)
 				s.as(otherAccount).encrypt(kmsapi.AccessDeniedException, arnOf(key))
-			}, both(repeatResponse, editLast(func(e *history.Entry) { e.Answer.Owner = history.DefaultAccount })),
+			}, both(repeatResponse, editLast(func(e *history.Entry) { e.Response.Owner = history.DefaultAccount })),
 			"neither the key policy nor a grant",
 		},
 		"a denial that an IAM policy may explain": {func(s server) {

@@ -61,7 +61,7 @@ func (a *analysis) addAliasSteps(r *request) {
 	switch {
 	case r.op.shows(aliases) && r.ok():
 		a.addAliasList(r)
-	case r.Ask.Alias == "":
+	case r.Request.Alias == "":
 	case r.op.changes(aliases):
 		a.addAliasWrite(r)
 	case r.op.names == byAlias:
@@ -70,18 +70,18 @@ func (a *analysis) addAliasSteps(r *request) {
 }
 
 func (a *analysis) addAliasList(r *request) {
-	names := sortedKeys(r.Answer.Aliases)
+	names := sortedKeys(r.Response.Aliases)
 	for _, name := range names {
 		o := a.alias(r.account(), r.Region, name)
 		if o == nil {
 			continue
 		}
-		o.add(stepOf(r).reading(is(r.Answer.Aliases[name])))
+		o.add(stepOf(r).reading(is(r.Response.Aliases[name])))
 		if r.stored != nil { // the key's other lists must have it too
 			a.aliasesOf(r.account(), r.key).include(name, o)
 		}
 	}
-	if r.Ask.Key == "" {
+	if r.Request.Key == "" {
 		a.addList(a.collection(collectionID{kind: "aliases", region: r.Region, account: r.account()}), r, names)
 	} else if r.key != nil {
 		a.addList(a.aliasesOf(r.account(), r.key), r, names)
@@ -89,7 +89,7 @@ func (a *analysis) addAliasList(r *request) {
 }
 
 func (a *analysis) addAliasWrite(r *request) {
-	o := a.alias(r.account(), r.Region, r.Ask.Alias)
+	o := a.alias(r.account(), r.Region, r.Request.Alias)
 	if o == nil {
 		return
 	}
@@ -105,7 +105,7 @@ func (a *analysis) addAliasWrite(r *request) {
 	case r.key != nil:
 		before := &predicate{value: unset, not: r.Operation == "UpdateAlias"}
 		o.add(s.reading(before).writing(r.key.family.id))
-		a.aliasesOf(r.account(), r.key).include(r.Ask.Alias, o)
+		a.aliasesOf(r.account(), r.key).include(r.Request.Alias, o)
 	}
 }
 
@@ -124,7 +124,7 @@ func (a *analysis) lookup(r *request) (*object, step) {
 		s.freshFrom = always
 		s.delayed = true
 	}
-	return a.alias(account, r.Region, r.Ask.Alias), s
+	return a.alias(account, r.Region, r.Request.Alias), s
 }
 
 func (a *analysis) addLookup(r *request) {
@@ -142,7 +142,7 @@ func (a *analysis) addLookup(r *request) {
 
 // isStateError reports whether r failed because of the state of the key that it names.
 func isStateError(r *request) bool {
-	hasOtherKey := r.Operation == "ReEncrypt" || (r.Operation == "Decrypt" && r.Ask.Algorithm == "")
+	hasOtherKey := r.Operation == "ReEncrypt" || (r.Operation == "Decrypt" && r.Request.Algorithm == "")
 	switch r.Code {
 	case kmsapi.DisabledException, kmsapi.KMSInvalidStateException, kmsapi.DryRunOperationException:
 		return !hasOtherKey
@@ -155,9 +155,9 @@ func isStateError(r *request) bool {
 func (a *analysis) addIndirectSteps(r *request) {
 	window := interval{r.freshFrom, r.End}
 	switch {
-	case r.Ask.Alias == "" || r.Outcome != history.Rejected:
+	case r.Request.Alias == "" || r.Outcome != history.Rejected:
 	case r.Operation == "UpdateAlias" && r.Code == kmsapi.NotFoundException:
-		o := a.alias(r.account(), r.Region, r.Ask.Alias)
+		o := a.alias(r.account(), r.Region, r.Request.Alias)
 		namesTarget := r.key != nil && !a.anyClient && !a.mayRejectName(r)
 		if o != nil && namesTarget && !r.key.mayBe(missing, window) && r.End < r.key.family.guaranteedUntil {
 			o.add(stepOf(r).reading(is(unset)))

@@ -170,10 +170,10 @@ func (a *analysis) withPossibleKeys(requests []*request) []*request {
 		}
 		for _, id := range ids {
 			other := r.uncertain()
-			if r.Ask.Key != "" {
-				other.Ask.Key = id
+			if r.Request.Key != "" {
+				other.Request.Key = id
 			} else {
-				other.Ask.Target = id
+				other.Request.Target = id
 			}
 			all = append(all, other)
 		}
@@ -190,7 +190,7 @@ func (a *analysis) withPossibleCallers(requests []*request) []*request {
 		if !r.mayWrite() || r.ok() || r.Account != "" {
 			continue
 		}
-		for _, account := range a.users[cmp.Or(r.Ask.Alias, r.Ask.Key)] {
+		for _, account := range a.users[cmp.Or(r.Request.Alias, r.Request.Key)] {
 			if account != r.account() {
 				other := r.uncertain()
 				other.Account = account
@@ -212,18 +212,18 @@ func (a *analysis) index() {
 				a.positions[log] = append(seen, position{r.End, seq})
 			}
 		}
-		if output := cmp.Or(r.Answer.Blob, r.Answer.Signature); output != "" && r.ok() {
+		if output := cmp.Or(r.Response.Blob, r.Response.Signature); output != "" && r.ok() {
 			a.origins[output] = r
 		}
-		if r.Answer.Bare != "" {
-			a.bareOrigins[r.Answer.Bare] = r
+		if r.Response.Bare != "" {
+			a.bareOrigins[r.Response.Bare] = r
 		}
-		a.permissions[r.Ask.Policy] = cmp.Or(a.permissions[r.Ask.Policy], r.Ask.Permissions)
-		a.permissions[r.Answer.Policy] = cmp.Or(a.permissions[r.Answer.Policy], r.Answer.Permissions)
-		a.policyFiles[r.Ask.Policy] = r.File
-		a.policyFiles[r.Answer.Policy] = r.File
-		if r.Answer.Token != "" {
-			a.grantTokens[r.Answer.Token] = r
+		a.permissions[r.Request.Policy] = cmp.Or(a.permissions[r.Request.Policy], r.Request.Permissions)
+		a.permissions[r.Response.Policy] = cmp.Or(a.permissions[r.Response.Policy], r.Response.Permissions)
+		a.policyFiles[r.Request.Policy] = r.File
+		a.policyFiles[r.Response.Policy] = r.File
+		if r.Response.Token != "" {
+			a.grantTokens[r.Response.Token] = r
 		}
 	}
 }
@@ -233,7 +233,7 @@ func (a *analysis) resolve(r *request) *member {
 	if r.showsKey() {
 		return a.responseKey(r)
 	}
-	if created := a.grantTokens[r.Ask.Token]; created != nil && created.Region == r.Region {
+	if created := a.grantTokens[r.Request.Token]; created != nil && created.Region == r.Region {
 		return a.resolve(created)
 	}
 	account, local := r.scope()
@@ -254,18 +254,18 @@ func (a *analysis) resolve(r *request) *member {
 
 // responseKey returns the key that a successful response names.
 func (a *analysis) responseKey(r *request) *member {
-	return a.member(cmp.Or(r.Answer.Owner, r.account()), r.Region, r.Answer.Key)
+	return a.member(cmp.Or(r.Response.Owner, r.account()), r.Region, r.Response.Key)
 }
 
 // decryptingKey returns the key that rejected a Decrypt. That is the key of a symmetric ciphertext,
 // whichever key the request names.
 func (a *analysis) decryptingKey(r *request) *member {
-	if account, local := r.scope(); r.Ask.Algorithm != "" && r.Ask.Key != "" && local {
-		return a.member(account, r.Region, r.Ask.Key)
+	if account, local := r.scope(); r.Request.Algorithm != "" && r.Request.Key != "" && local {
+		return a.member(account, r.Region, r.Request.Key)
 	}
 	source := a.sourceKey(r)
-	namesKey := r.Ask.Key+r.Ask.Alias != ""
-	mayBeOther := namesKey && (r.Ask.DryRun || !a.isSymmetric(r)) // a dry run can ignore it
+	namesKey := r.Request.Key+r.Request.Alias != ""
+	mayBeOther := namesKey && (r.Request.DryRun || !a.isSymmetric(r)) // a dry run can ignore it
 	if source == nil || mayBeOther || r.Code == kmsapi.NotFoundException {
 		r.skip("the key of the ciphertext is unknown")
 		return nil
@@ -275,21 +275,21 @@ func (a *analysis) decryptingKey(r *request) *member {
 
 // sourceKey returns the key, in the Region of r, that produced the ciphertext in r, or nil.
 func (a *analysis) sourceKey(r *request) *member {
-	if source, err := arn.ParseKey(r.Answer.Source); err == nil {
+	if source, err := arn.ParseKey(r.Response.Source); err == nil {
 		return a.member(source.Account, r.Region, source.ID)
 	}
-	origin := a.origins[r.Ask.Blob]
-	if origin == nil || origin.Answer.Key == "" || origin.Ask.Algorithm != "" || r.Ask.Algorithm != "" {
+	origin := a.origins[r.Request.Blob]
+	if origin == nil || origin.Response.Key == "" || origin.Request.Algorithm != "" || r.Request.Algorithm != "" {
 		return nil
 	}
-	return a.member(cmp.Or(origin.Answer.Owner, origin.account()), r.Region, origin.Answer.Key)
+	return a.member(cmp.Or(origin.Response.Owner, origin.account()), r.Region, origin.Response.Key)
 }
 
 // isSymmetric reports whether r is known to decrypt a symmetric ciphertext as such.
 func (a *analysis) isSymmetric(r *request) bool {
-	origin := a.origins[r.Ask.Blob]
+	origin := a.origins[r.Request.Blob]
 	return a.detailed && origin != nil && origin.Operation != "ReEncrypt" &&
-		origin.Ask.Algorithm+r.Ask.Algorithm == ""
+		origin.Request.Algorithm+r.Request.Algorithm == ""
 }
 
 // attach notes that r is about key m, which may be nil.
@@ -306,7 +306,7 @@ func (a *analysis) attach(r *request, m *member) {
 	if r.ok() {
 		m.firstSeen = min(m.firstSeen, r.End)
 	}
-	if grant := r.Answer.Grant; grant != "" {
+	if grant := r.Response.Grant; grant != "" {
 		a.grantKeys[grant] = m
 	}
 	if material := r.currentMaterial(); material != "" && r.showsKey() {
@@ -315,7 +315,7 @@ func (a *analysis) attach(r *request, m *member) {
 	if !f.multi || r.Outcome == history.Rejected {
 		return
 	}
-	for _, region := range append([]string{r.Ask.ToRegion, r.Answer.Primary}, r.Answer.Replicas...) {
+	for _, region := range append([]string{r.Request.ToRegion, r.Response.Primary}, r.Response.Replicas...) {
 		if region != "" {
 			a.memberIn(f, region)
 		}
@@ -327,11 +327,11 @@ func (a *analysis) findListedKeys(r *request) {
 	if r.Operation == "ReEncrypt" && r.ok() {
 		a.sourceKey(r)
 	}
-	for _, id := range r.Answer.Keys {
+	for _, id := range r.Response.Keys {
 		a.member(r.account(), r.Region, id)
 	}
-	for _, name := range sortedKeys(r.Answer.Aliases) {
-		a.member(r.account(), r.Region, r.Answer.Aliases[name])
+	for _, name := range sortedKeys(r.Response.Aliases) {
+		a.member(r.account(), r.Region, r.Response.Aliases[name])
 	}
 }
 

@@ -35,8 +35,8 @@ type edit struct {
 // editors holds the kinds of edit. Each changes e, a copy of request i, and returns false if it does not apply.
 var editors = map[string]func(d dice, h *history.History, i int, e *history.Entry) bool{
 	"another state": func(d dice, _ *history.History, _ int, e *history.Entry) bool {
-		had := e.Answer.State != ""
-		e.Answer.State = oneOf(d, "Creating", "Enabled", "Disabled", "Updating", "PendingImport", "PendingDeletion",
+		had := e.Response.State != ""
+		e.Response.State = oneOf(d, "Creating", "Enabled", "Disabled", "Updating", "PendingImport", "PendingDeletion",
 			"PendingReplicaDeletion", "Unavailable")
 		return had
 	},
@@ -45,13 +45,13 @@ var editors = map[string]func(d dice, h *history.History, i int, e *history.Entr
 		return e.Outcome == history.Rejected && e.Code != ""
 	},
 	"another key": func(d dice, h *history.History, _ int, e *history.Entry) bool {
-		had := e.Answer.Key != ""
-		e.Answer.Key = oneOf(d, h.Entries...).Answer.Key
-		return had && e.Answer.Key != ""
+		had := e.Response.Key != ""
+		e.Response.Key = oneOf(d, h.Entries...).Response.Key
+		return had && e.Response.Key != ""
 	},
 	"an older value": func(d dice, h *history.History, i int, e *history.Entry) bool {
 		older := h.Entries[d.IntN(i+1)]
-		e.Answer = older.Answer
+		e.Response = older.Response
 		showsValues := strings.HasPrefix(e.Operation, "List") || strings.HasPrefix(e.Operation, "Get") ||
 			e.Operation == "DescribeKey"
 		return showsValues && e.Outcome == history.OK && older.Outcome == history.OK && sameQuery(e, &older)
@@ -65,16 +65,16 @@ var editors = map[string]func(d dice, h *history.History, i int, e *history.Entr
 	"a failure turned into a success": func(d dice, h *history.History, _ int, e *history.Entry) bool {
 		model := oneOf(d, h.Entries...)
 		applies := e.Outcome == history.Rejected && model.Outcome == history.OK && model.Operation == e.Operation &&
-			model.Ask.Key+model.Ask.Alias == e.Ask.Key+e.Ask.Alias
+			model.Request.Key+model.Request.Alias == e.Request.Key+e.Request.Alias
 		e.Outcome = history.OK
 		e.Code = ""
-		e.Answer = model.Answer
+		e.Response = model.Response
 		return applies
 	},
 }
 
 func sameQuery(a, b *history.Entry) bool {
-	return a.Operation == b.Operation && a.Region == b.Region && a.Account == b.Account && a.Ask == b.Ask
+	return a.Operation == b.Operation && a.Region == b.Region && a.Account == b.Account && a.Request == b.Request
 }
 
 // randomEdit returns an edit of the given kind, and the edited recording.
@@ -108,11 +108,11 @@ var legalEdits = map[string]func(edit) bool{
 func mayBeOlder(e edit) bool {
 	mentionsAlias := func(x history.Entry) bool {
 		inScope := x.Region == e.before.Region && x.Account == e.before.Account
-		isComplete := x.Operation == "ListAliases" && x.Outcome == history.OK && x.Ask.Key == ""
-		return inScope && (isComplete || (x.Ask.Alias == e.before.Ask.Alias && x.Outcome == history.OK))
+		isComplete := x.Operation == "ListAliases" && x.Outcome == history.OK && x.Request.Key == ""
+		return inScope && (isComplete || (x.Request.Alias == e.before.Request.Alias && x.Outcome == history.OK))
 	}
 	deletesAlias := e.after != nil && e.after.Operation == "DeleteAlias" && e.after.Outcome == history.OK
-	if e.before.Ask.Alias != "" && (e.after == nil || deletesAlias) {
+	if e.before.Request.Alias != "" && (e.after == nil || deletesAlias) {
 		return !slices.ContainsFunc(e.h.Entries[:e.index], mentionsAlias)
 	}
 	return e.after == nil && e.before.Operation == "CreateKey"
@@ -125,8 +125,8 @@ func dependsOnParameter(e edit) bool {
 		return false
 	}
 	isAboutParameter := func(x *history.Entry) bool {
-		isOrigin := func(origin history.Entry) bool { return origin.Answer.Bare == x.Ask.Bare }
-		if x.Ask.Blob != "" && !slices.ContainsFunc(e.h.Entries, isOrigin) { // it may be that of any key
+		isOrigin := func(origin history.Entry) bool { return origin.Response.Bare == x.Request.Bare }
+		if x.Request.Blob != "" && !slices.ContainsFunc(e.h.Entries, isOrigin) { // it may be that of any key
 			return true
 		}
 		switch x.Code {
@@ -141,7 +141,7 @@ func dependsOnParameter(e edit) bool {
 		return false
 	}
 	if e.after.Outcome == history.OK {
-		return isAboutParameter(e.before) || e.before.Answer.More != e.after.Answer.More
+		return isAboutParameter(e.before) || e.before.Response.More != e.after.Response.More
 	}
 	return isAboutParameter(e.after)
 }
@@ -153,7 +153,7 @@ func mayBeReplicating(e edit) bool {
 	if e.after == nil || e.after.Outcome != history.OK || slices.ContainsFunc(e.h.Marks, isQuiet) {
 		return false
 	}
-	was, is := e.before.Answer, e.after.Answer
+	was, is := e.before.Response, e.after.Response
 	isTransient := is.State == "Creating" || is.State == "Updating"
 	if e.before.Outcome == history.OK && (was.Description != is.Description || (was.State != is.State && !isTransient)) {
 		return false // the Region's own properties differ
@@ -162,11 +162,11 @@ func mayBeReplicating(e edit) bool {
 		"ScheduleKeyDeletion",
 		"ReplicateKey", "UpdatePrimaryRegion", "RotateKeyOnDemand", "EnableKeyRotation", "DisableKeyRotation",
 	}
-	key := cmp.Or(e.before.Answer.Key, e.before.Ask.Key)
+	key := cmp.Or(e.before.Response.Key, e.before.Request.Key)
 	for _, x := range slices.Backward(e.h.Entries[:e.index]) {
 		switch {
-		case x.Outcome != history.OK || x.Ask.Key != key:
-		case x.Region == e.before.Region && x.Operation == e.before.Operation && !reflect.DeepEqual(x.Answer, is):
+		case x.Outcome != history.OK || x.Request.Key != key:
+		case x.Region == e.before.Region && x.Operation == e.before.Operation && !reflect.DeepEqual(x.Response, is):
 			return false
 		case x.Region != e.before.Region && slices.Contains(replicates, x.Operation):
 			return true
@@ -184,7 +184,7 @@ type write struct {
 // writeOf returns the write of a successful request, or false if the test does not model it.
 func writeOf(e *history.Entry) (write, bool) {
 	var tag string
-	if tags := e.Ask.Tags; tags != nil {
+	if tags := e.Request.Tags; tags != nil {
 		tag = fmt.Sprint(append(slices.Collect(maps.Keys(tags.Set)), tags.Remove...))
 	}
 	usesKey := []string{
@@ -197,19 +197,19 @@ func writeOf(e *history.Entry) (write, bool) {
 	case "EnableKey", "DisableKey", "CancelKeyDeletion":
 		return write{"state", onlyIf(e.Operation != "EnableKey", "disabled"), usesKey}, true
 	case "UpdateKeyDescription":
-		return write{"description", e.Ask.Description, []string{"DescribeKey"}}, true
+		return write{"description", e.Request.Description, []string{"DescribeKey"}}, true
 	case "PutKeyPolicy":
-		return write{"policy", e.Ask.Policy, []string{"GetKeyPolicy"}}, true
+		return write{"policy", e.Request.Policy, []string{"GetKeyPolicy"}}, true
 	case "TagResource", "UntagResource":
-		value := onlyIf(e.Operation == "TagResource", fmt.Sprint(e.Ask.Tags.Set))
+		value := onlyIf(e.Operation == "TagResource", fmt.Sprint(e.Request.Tags.Set))
 		return write{"tag " + tag, value, []string{"ListResourceTags"}}, true
 	case "EnableKeyRotation", "DisableKeyRotation":
-		value := onlyIf(e.Operation == "EnableKeyRotation", fmt.Sprint(e.Ask.Days))
+		value := onlyIf(e.Operation == "EnableKeyRotation", fmt.Sprint(e.Request.Days))
 		return write{"rotation", value, []string{"GetKeyRotationStatus"}}, true
 	case "CreateAlias", "UpdateAlias", "DeleteAlias":
-		return write{e.Ask.Alias, e.Ask.Target, []string{"ListAliases"}}, true
+		return write{e.Request.Alias, e.Request.Target, []string{"ListAliases"}}, true
 	case "DeleteImportedKeyMaterial", "ImportKeyMaterial":
-		return write{"material " + e.Answer.Material, onlyIf(e.Operation == "ImportKeyMaterial", "held"), usesKey}, true
+		return write{"material " + e.Response.Material, onlyIf(e.Operation == "ImportKeyMaterial", "held"), usesKey}, true
 	}
 	return write{}, false
 }
@@ -229,19 +229,19 @@ func isUnobserved(e edit) bool {
 	case e.after != nil:
 		return false
 	case e.before.Operation == "UpdatePrimaryRegion":
-		return e.before.Ask.ToRegion == e.before.Region
+		return e.before.Request.ToRegion == e.before.Region
 	case e.before.Operation == "RotateKeyOnDemand":
 		return isUncountedRotation(e)
 	case !ok:
 		return false
 	}
-	isAlias := e.before.Ask.Alias != ""
+	isAlias := e.before.Request.Alias != ""
 	concerns := func(x *history.Entry) bool {
 		if isAlias {
 			return x.Region == e.before.Region && x.Account == e.before.Account
 		}
 		inRegion := x.Region == e.before.Region || dropped.property == "rotation"
-		return inRegion && cmp.Or(x.Ask.Key, x.Answer.Key) == e.before.Ask.Key
+		return inRegion && cmp.Or(x.Request.Key, x.Response.Key) == e.before.Request.Key
 	}
 	sameProperty := func(x *history.Entry) (write, bool) {
 		w, ok := writeOf(x)
@@ -258,7 +258,7 @@ func isUnobserved(e edit) bool {
 		return true
 	}
 	for _, x := range e.h.Entries[e.index+1:] {
-		reads := slices.Contains(dropped.readers, x.Operation) || (isAlias && x.Ask.Alias == dropped.property)
+		reads := slices.Contains(dropped.readers, x.Operation) || (isAlias && x.Request.Alias == dropped.property)
 		hasResponse := x.Outcome == history.OK || x.Code == kmsapi.DisabledException
 		if _, overwrites := sameProperty(&x); overwrites {
 			return true
@@ -277,12 +277,12 @@ func isUncountedRotation(e edit) bool {
 	isNext := true
 	for i, x := range e.h.Entries {
 		switch {
-		case x.Outcome != history.OK || cmp.Or(x.Answer.Key, x.Ask.Key) != e.before.Ask.Key || i == e.index:
+		case x.Outcome != history.OK || cmp.Or(x.Response.Key, x.Request.Key) != e.before.Request.Key || i == e.index:
 		case x.Operation == "ListKeyRotations" && i > e.index:
 			return false
 		case x.Operation == "RotateKeyOnDemand":
 			rotations++
-		case x.Answer.Material == "" || x.Operation == "Decrypt":
+		case x.Response.Material == "" || x.Operation == "Decrypt":
 		case i < e.index:
 			rotations = 0
 		case isNext && rotations == 0:

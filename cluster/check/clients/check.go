@@ -21,7 +21,7 @@ type Options struct {
 
 // A Verdict is the result of one checker, whose name is in the Checker field.
 type Verdict struct {
-	Judge     string          `json:"judge"`
+	Checker   string          `json:"judge"`
 	Checked   int             `json:"checked"`             // number of items checked
 	Unit      string          `json:"unit,omitempty"`      // unit of Checked; empty means "calls"
 	Violation string          `json:"violation,omitempty"` // description of the violation; empty if none
@@ -48,13 +48,13 @@ type WriteCount struct {
 	Operation    string `json:"operation"`
 	Acknowledged int    `json:"acknowledged"`
 	DuringFault  int    `json:"duringFault"` // acknowledged writes that overlapped an injected fault
-	Judged       int    `json:"judged"`      // acknowledged writes that were compared with the log
+	Checked      int    `json:"judged"`      // acknowledged writes that were compared with the log
 }
 
 // Coverage says how many of a history's responses the checkers compared with their model.
 type Coverage struct {
 	Completed int         `json:"answered"` // requests whose outcome is known
-	Judged    int         `json:"judged"`
+	Checked   int         `json:"judged"`
 	Skipped   []SkipCount `json:"unjudged,omitempty"` // the others, with the commonest reason first
 	Notes     []string    `json:"notes,omitempty"`    // which files were checked, and what they lack
 
@@ -80,9 +80,9 @@ func Summary(verdicts []Verdict) string {
 		for _, note := range c.Notes {
 			escape.Fprintf(&b, "%s\n", note)
 		}
-		escape.Fprintf(&b, "judged %d of %d answered calls", c.Judged, c.Completed)
+		escape.Fprintf(&b, "judged %d of %d answered calls", c.Checked, c.Completed)
 		if c.Completed > 0 {
-			permille := 1000 * c.Judged / c.Completed // rounds down, so that 100% means all
+			permille := 1000 * c.Checked / c.Completed // rounds down, so that 100% means all
 			escape.Fprintf(&b, " (%d.%d%%)", permille/10, permille%10)
 		}
 		b.WriteByte('\n')
@@ -98,7 +98,7 @@ func Summary(verdicts []Verdict) string {
 		for _, caveat := range c.Caveats {
 			escape.Fprintf(&b, "%s\n", caveat)
 		}
-		if c.Judged == 0 {
+		if c.Checked == 0 {
 			b.WriteString("nothing was judged, so this check says nothing about consistency\n")
 		}
 	}
@@ -123,11 +123,11 @@ func summarizeWrites(b *strings.Builder, counts []WriteCount) {
 		}
 		lines[i].Acknowledged += count.Acknowledged
 		lines[i].DuringFault += count.DuringFault
-		lines[i].Judged += count.Judged
+		lines[i].Checked += count.Checked
 	}
 	for _, line := range lines {
 		escape.Fprintf(b, "%-19s %5d acknowledged, %4d during a fault, %5d judged\n",
-			line.Operation, line.Acknowledged, line.DuringFault, line.Judged)
+			line.Operation, line.Acknowledged, line.DuringFault, line.Checked)
 	}
 }
 
@@ -150,7 +150,7 @@ func (v Verdict) Result() string {
 // String formats the verdict as multi-line text, including its notes and counterexample.
 func (v Verdict) String() string {
 	var b strings.Builder
-	escape.Fprintf(&b, "%-13s %-9s %7d %s", v.Judge, v.Result(), v.Checked, cmp.Or(v.Unit, "calls"))
+	escape.Fprintf(&b, "%-13s %-9s %7d %s", v.Checker, v.Result(), v.Checked, cmp.Or(v.Unit, "calls"))
 	for _, text := range []string{v.Violation, v.Undecided} {
 		if text != "" {
 			escape.Fprintf(&b, "\n    %s", text)
@@ -217,7 +217,7 @@ func lacksHits(h *history.History) bool {
 // writes. Only "progress" and the verdicts after it, which later releases added to chaos runs, follow "logged".
 func Join(verdicts []Verdict, others ...Verdict) []Verdict {
 	tail := func(list []Verdict) int {
-		i := slices.IndexFunc(list, func(v Verdict) bool { return v.Judge == logged || v.Judge == "progress" })
+		i := slices.IndexFunc(list, func(v Verdict) bool { return v.Checker == logged || v.Checker == "progress" })
 		if i < 0 {
 			return len(list)
 		}

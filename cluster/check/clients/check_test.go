@@ -20,7 +20,7 @@ func TestSequentialServicePasses(t *testing.T) {
 			if !v.OK() {
 				t.Fatalf("seed %d:\n%s", seed, v)
 			}
-			if v.Judge == "linearizable" && v.Checked < 1300 {
+			if v.Checker == "linearizable" && v.Checked < 1300 {
 				t.Fatalf("seed %d: only %d calls checked", seed, v.Checked)
 			}
 		}
@@ -52,7 +52,7 @@ func TestInjectedAnomalies(t *testing.T) {
 	replica := func(op string, start int64, code string) history.Entry {
 		e := call("y", us, "strong", op, start, start+1, history.Request{Key: "mrk-new"}, history.Response{Key: "mrk-new", State: stateEnabled, MultiRegion: true})
 		if code != "" {
-			e.Outcome, e.Code, e.Answer = history.Rejected, code, history.Response{}
+			e.Outcome, e.Code, e.Response = history.Rejected, code, history.Response{}
 		}
 		return e
 	}
@@ -115,7 +115,7 @@ func historyOf(entries ...history.Entry) *history.History {
 
 func call(client, region, level, op string, start, end int64, request history.Request, response history.Response) history.Entry {
 	return history.Entry{
-		Client: client, Region: region, Level: level, Operation: op, Start: start, End: end, Outcome: history.OK, Ask: request, Answer: response,
+		Client: client, Region: region, Level: level, Operation: op, Start: start, End: end, Outcome: history.OK, Request: request, Response: response,
 	}
 }
 
@@ -137,7 +137,7 @@ func TestCheckers(t *testing.T) {
 	encrypt := call("a", us, "", "Encrypt", 5, 6, history.Request{Key: "k", Plain: "p"}, history.Response{Key: "k", Blob: "b"})
 	decrypt := call("b", eu, "", "Decrypt", 7, 8, history.Request{Blob: "b"}, history.Response{Key: "k", Plain: "p"})
 	other, unrecognised := decrypt, decrypt
-	other.Answer.Plain = "q"
+	other.Response.Plain = "q"
 	unrecognised.Outcome, unrecognised.Code = history.Rejected, "InvalidCiphertextException"
 	member := func(region, primary string, at int64) history.Entry {
 		return call("a", region, "", "DescribeKey", at, at+1, history.Request{Key: "m"},
@@ -148,9 +148,9 @@ func TestCheckers(t *testing.T) {
 		return h
 	}
 	updating := member(us, us, 11)
-	updating.Answer.State = "Updating"
+	updating.Response.State = "Updating"
 	creating := member(us, us, 11)
-	creating.Answer.State = "Creating"
+	creating.Response.State = "Creating"
 	recovered := quiet(historyOf(creating))
 	recovered.Marks = append(recovered.Marks, history.Mark{Kind: history.KindRecover, Place: us, At: 1, Until: 2})
 	enabledAt := func(at int64) *history.History {
@@ -211,7 +211,7 @@ func TestCheckers(t *testing.T) {
 	}
 	// The first read after a recovery is unjudged in any case.
 	creatingAgain := member(us, us, 20)
-	creatingAgain.Answer.State = "Creating"
+	creatingAgain.Response.State = "Creating"
 	readTwice := historyOf(creating, creatingAgain)
 	readTwice.Marks = recovered.Marks
 	if summary := Summary(All(readTwice, Options{})); !strings.Contains(summary, "1 unjudged: a key is still Creating") {
@@ -229,7 +229,7 @@ func TestViewsOfSharedProperties(t *testing.T) {
 	}
 	replicate := func(start int64, replicas ...string) history.Entry {
 		e := shown(us, "ReplicateKey", "Creating", start, replicas...)
-		e.Ask.ToRegion = replicas[len(replicas)-1]
+		e.Request.ToRegion = replicas[len(replicas)-1]
 		return e
 	}
 	create := shown(us, "CreateKey", stateEnabled, 1)
@@ -335,12 +335,12 @@ func TestDeclinedReplicaIsCreatedAgain(t *testing.T) {
 	}
 	replicate := func(start, end int64) history.Entry {
 		e := shown(us, "ReplicateKey", "Creating", start, end, eu)
-		e.Ask.ToRegion = eu
+		e.Request.ToRegion = eu
 		return e
 	}
 	unknown := func(e history.Entry) history.Entry {
 		e.Outcome = history.Unknown
-		e.Answer = history.Response{}
+		e.Response = history.Response{}
 		return e
 	}
 

@@ -155,10 +155,10 @@ func (a *analysis) dateAt(t int64) (time.Time, bool) {
 // dateOf returns the Region time that the response of r implies, or zero.
 func dateOf(r *request) time.Time {
 	switch {
-	case r.Answer.Created != 0:
-		return time.Unix(r.Answer.Created, 0)
-	case r.Answer.Deletion != 0:
-		return time.Unix(r.Answer.Deletion, 0).Add(-waitingPeriod(r))
+	case r.Response.Created != 0:
+		return time.Unix(r.Response.Created, 0)
+	case r.Response.Deletion != 0:
+		return time.Unix(r.Response.Deletion, 0).Add(-waitingPeriod(r))
 	}
 	return time.Time{}
 }
@@ -168,9 +168,9 @@ func dateOf(r *request) time.Time {
 func (a *analysis) checkDeletionDates() {
 	dated := slices.DeleteFunc(slices.Clone(a.requests), func(r *request) bool { return dateOf(r).IsZero() })
 	for i := 1; i < len(dated); i++ {
-		if last, r := dated[i-1], dated[i]; r.Answer.Deletion != 0 && !a.datesAgree(last, r) {
+		if last, r := dated[i-1], dated[i]; r.Response.Deletion != 0 && !a.datesAgree(last, r) {
 			const text = "ScheduleKeyDeletion for %s returned the date %s, although the clock showed %s during %s"
-			date, clock := showDate(time.Unix(r.Answer.Deletion, 0)), showDate(dateOf(last))
+			date, clock := showDate(time.Unix(r.Response.Deletion, 0)), showDate(dateOf(last))
 			a.report(responses, fmt.Sprintf(text, showPeriod(waitingPeriod(r)), date, clock, last.Operation), last, r)
 		}
 	}
@@ -217,7 +217,7 @@ func showPeriod(d time.Duration) string {
 // waitingPeriod returns the waiting period that a ScheduleKeyDeletion asks for.
 func waitingPeriod(r *request) time.Duration {
 	const defaultDays = 30
-	return days(cmp.Or(r.Ask.Days, defaultDays))
+	return days(cmp.Or(r.Request.Days, defaultDays))
 }
 
 // days returns n days. It limits n, which a request without a response may have made up.

@@ -66,11 +66,11 @@ func (a *analysis) addList(c *collection, r *request, names []string) {
 	r.checked = true
 	l := listing{step: stepOf(r), shown: map[string]*request{}}
 	if r.laterPage {
-		earlier, ok := c.unfinished[r.Ask.Marker]
+		earlier, ok := c.unfinished[r.Request.Marker]
 		if !ok || earlier.req.level != r.level || earlier.req.SentToken != r.SentToken {
 			return
 		}
-		delete(c.unfinished, r.Ask.Marker)
+		delete(c.unfinished, r.Request.Marker)
 		l.shown = earlier.shown
 		l.start = min(l.start, earlier.start)
 		l.freshFrom = min(l.freshFrom, earlier.freshFrom)
@@ -84,10 +84,10 @@ func (a *analysis) addList(c *collection, r *request, names []string) {
 		l.shown[name] = r
 	}
 	switch {
-	case !r.Answer.More:
+	case !r.Response.More:
 		c.lists = append(c.lists, l)
-	case r.Answer.Next != "":
-		c.unfinished[r.Answer.Next] = l
+	case r.Response.Next != "":
+		c.unfinished[r.Response.Next] = l
 	}
 }
 
@@ -135,7 +135,7 @@ func (c *collection) addFirstValues(name string, o *object) {
 	}
 	for _, creation := range c.owner.creations {
 		first := unset
-		if change := creation.req.Ask.Tags; change != nil && c.kind == "tags" {
+		if change := creation.req.Request.Tags; change != nil && c.kind == "tags" {
 			if value, ok := change.Set[name]; ok {
 				first = value
 			}

@@ -74,7 +74,7 @@ func (a *analysis) nextChange(f *family, t int64) int64 {
 // The exception is a key whose only material was lost with a Region's log. It cannot finish its creation, but then
 // no Region can use it.
 func (a *analysis) checkTransientState(f *family, r *request, stable interval) {
-	state := r.Answer.State
+	state := r.Response.State
 	if state != "Updating" && state != "Creating" {
 		return
 	}
@@ -85,7 +85,7 @@ func (a *analysis) checkTransientState(f *family, r *request, stable interval) {
 	}
 	for _, use := range f.requests {
 		isCurrent := use.Start >= stable.start && use.End < stable.end && use.strong()
-		showsUsable := use.Answer.State == "Enabled" || use.Operation == "Encrypt" || use.Operation == "Decrypt"
+		showsUsable := use.Response.State == "Enabled" || use.Operation == "Encrypt" || use.Operation == "Decrypt"
 		if isCurrent && use.ok() && showsUsable {
 			a.report(converged, text+", although "+use.Region+" can use it", use, r)
 			return
@@ -96,7 +96,7 @@ func (a *analysis) checkTransientState(f *family, r *request, stable interval) {
 }
 
 func (a *analysis) compareMetadata(f *family, first, r *request, since int64) {
-	x, y := first.Answer, r.Answer
+	x, y := first.Response, r.Response
 	property := ""
 	switch {
 	case x.Primary != y.Primary:
@@ -124,7 +124,7 @@ func (a *analysis) mayRotateAfter(f *family, t int64, materials ...string) bool 
 }
 
 func (a *analysis) compareRotation(f *family, first, r *request) {
-	x, y := first.Answer.Rotation, r.Answer.Rotation
+	x, y := first.Response.Rotation, r.Response.Rotation
 	if x.Enabled != y.Enabled || x.Days != y.Days {
 		a.reportDisagreement(f, "automatic rotation", first, r)
 	}
@@ -153,9 +153,9 @@ func (a *analysis) checkRole(f *family) {
 		}
 	}
 	for _, r := range f.requests {
-		primaryIsWaiting := r.Answer.State == "PendingDeletion" && r.Answer.Primary == r.Region
+		primaryIsWaiting := r.Response.State == "PendingDeletion" && r.Response.Primary == r.Region
 		guaranteed := r.End < f.guaranteedUntil // no restore or forced promotion has happened yet
-		if primaryIsWaiting && len(r.Answer.Replicas) > 0 && guaranteed {
+		if primaryIsWaiting && len(r.Response.Replicas) > 0 && guaranteed {
 			a.report(replicated, guarantee+f.id+" is PendingDeletion in "+r.Region+" and has replicas", r)
 		}
 		if !a.showsNoReplicas(f, r) {
@@ -165,7 +165,7 @@ func (a *analysis) checkRole(f *family) {
 		for _, region := range sortedKeys(lastShown) {
 			if later := lastShown[region]; region != r.Region && later.Start > r.End {
 				text := fmt.Sprintf("%s%s is %s in %s, and then still exists in %s",
-					guarantee, f.id, cmp.Or(r.Answer.State, "deleted"), r.Region, region)
+					guarantee, f.id, cmp.Or(r.Response.State, "deleted"), r.Region, region)
 				a.reportConflict(replicated, text, r, later)
 			}
 		}
@@ -176,7 +176,7 @@ func (a *analysis) checkRole(f *family) {
 // replica can have been added afterwards.
 func (a *analysis) showsNoReplicas(f *family, r *request) bool {
 	deleted := r.Code == kmsapi.NotFoundException && a.isConclusiveNotFound(r, r.key)
-	if !deleted && r.Answer.State != "PendingDeletion" {
+	if !deleted && r.Response.State != "PendingDeletion" {
 		return false
 	}
 	mayPrecedeKey := f.creation != nil && r.Start <= f.creation.End

@@ -13,12 +13,12 @@ import (
 // checked.
 func (a *analysis) checkDecrypts() {
 	for _, r := range a.requests {
-		origin := a.origins[cmp.Or(r.Ask.Blob, r.Ask.Signature)]
+		origin := a.origins[cmp.Or(r.Request.Blob, r.Request.Signature)]
 		if origin == nil || origin == r {
 			continue
 		}
 		want := a.plaintextOf(origin)
-		plaintextDiffers := want != "" && r.Answer.Plain != "" && r.Answer.Plain != want // "" is unknown
+		plaintextDiffers := want != "" && r.Response.Plain != "" && r.Response.Plain != want // "" is unknown
 		rejection := a.describeRejection(origin, r)
 		switch {
 		case r.ok() && plaintextDiffers && a.mustAccept(origin, r):
@@ -93,7 +93,7 @@ func (a *analysis) materialSurvived(origin, r *request) bool {
 		return true
 	}
 	return slices.ContainsFunc(f.requests, func(use *request) bool {
-		usesMaterial := use == origin || a.origins[cmp.Or(use.Ask.Blob, use.Ask.Signature)] == origin
+		usesMaterial := use == origin || a.origins[cmp.Or(use.Request.Blob, use.Request.Signature)] == origin
 		mayBeReimported := f.mayImport && use.End >= r.freshFrom
 		return usesMaterial && use.ok() && use.freshFrom >= rejoined && use.End < f.restored && !mayBeReimported
 	})
@@ -122,7 +122,7 @@ func mayHaveErasedOnlyCopy(origin, r *request) bool {
 // sharedOnlyImport reports whether the key had only one imported material until time t, and every Region had it before
 // the first takeover. Every key record then lists that material.
 func (f *family) sharedOnlyImport(t int64) bool {
-	addsMaterial := func(w *request) bool { return w.Ask.NewMaterial && w.Start <= t }
+	addsMaterial := func(w *request) bool { return w.Request.NewMaterial && w.Start <= t }
 	if len(f.imports) == 0 || t >= f.knownUntil || slices.ContainsFunc(f.writes["ImportKeyMaterial"], addsMaterial) {
 		return false
 	}
@@ -151,7 +151,7 @@ func mayHaveDeletedPending(origin, r *request) bool {
 			continue
 		}
 		undoes := func(w *request) bool {
-			sameCopy := w.Region == r.Region && w.Answer.Material == deletion.Answer.Material
+			sameCopy := w.Region == r.Region && w.Response.Material == deletion.Response.Material
 			return w.ok() && sameCopy && deletion.End < w.Start && w.End < r.Start
 		}
 		if !deletion.ok() || !slices.ContainsFunc(f.writes["ImportKeyMaterial"], undoes) {
@@ -165,13 +165,13 @@ func mayHaveDeletedPending(origin, r *request) bool {
 func (a *analysis) namesKeyOf(origin, r *request) bool {
 	f := origin.key.family
 	account, local := r.scope()
-	return a.detailed && r.Operation == "Decrypt" && local && account == f.owner && r.Ask.Key == f.id
+	return a.detailed && r.Operation == "Decrypt" && local && account == f.owner && r.Request.Key == f.id
 }
 
 // plaintextOf returns the hash of the plaintext that r encrypted, or "" if it is unknown.
 func (a *analysis) plaintextOf(r *request) string {
 	for r != nil && r.Operation == "ReEncrypt" {
-		source := a.origins[r.Ask.Blob]
+		source := a.origins[r.Request.Blob]
 		if source != nil && source.End >= r.End { // only in an edited history
 			return ""
 		}
@@ -180,7 +180,7 @@ func (a *analysis) plaintextOf(r *request) string {
 	if r == nil {
 		return ""
 	}
-	return cmp.Or(r.Ask.Plain, r.Answer.Plain)
+	return cmp.Or(r.Request.Plain, r.Response.Plain)
 }
 
 // mustAccept reports whether r presents the output of origin to the key and the algorithm that
@@ -195,14 +195,14 @@ func (a *analysis) mustAccept(origin, r *request) bool {
 		return false
 	case r.Region != origin.Region && (f.guaranteedUntil == always || (!f.multi && a.detailed)):
 		return false // the Region may have another key with a chosen ID
-	case r.Ask.Signature != "" || r.Ask.Algorithm != "":
+	case r.Request.Signature != "" || r.Request.Algorithm != "":
 		sameKey := r.key != nil && r.key.family == f && r.Operation != "ReEncrypt"
 		// The algorithm of a ReEncrypt is that of its source, so that of its output is unknown.
-		return sameKey && r.Ask.Algorithm == origin.Ask.Algorithm && origin.Operation != "ReEncrypt"
+		return sameKey && r.Request.Algorithm == origin.Request.Algorithm && origin.Operation != "ReEncrypt"
 	case a.unmarked: // the algorithms were not recorded, and only an asymmetric one needs a KeyId
-		return r.Operation == "Decrypt" && r.Ask.Key+r.Ask.Alias == "" && f.symmetric
+		return r.Operation == "Decrypt" && r.Request.Key+r.Request.Alias == "" && f.symmetric
 	case origin.Operation == "ReEncrypt": // its algorithm is that of the source
-		return origin.Answer.Material != ""
+		return origin.Response.Material != ""
 	}
-	return origin.Ask.Algorithm == ""
+	return origin.Request.Algorithm == ""
 }

@@ -67,7 +67,7 @@ func isCanceled(due *deadline, cancellations []*request) bool {
 func (a *analysis) deletionDate(m *member, r *request) *deadline {
 	f := m.family
 	due := a.newDeadline(r, r, waitingPeriod(r), 0)
-	if r.Answer.State != "PendingReplicaDeletion" {
+	if r.Response.State != "PendingReplicaDeletion" {
 		return due
 	}
 	due.advance = nil

@@ -71,7 +71,7 @@ func (s server) encrypt(code, key string) (blob string) {
 }
 
 func showLast(state string) func(*history.History) {
-	return editLast(func(e *history.Entry) { e.Answer.State = state })
+	return editLast(func(e *history.Entry) { e.Response.State = state })
 }
 
 // repeatResponse gives the last request the response of the first successful one with the same operation.
@@ -82,7 +82,7 @@ func repeatResponse(h *history.History) {
 	})
 	last.Outcome = history.OK
 	last.Code = ""
-	last.Answer = h.Entries[i].Answer
+	last.Response = h.Entries[i].Response
 }
 
 // advanceBy changes the length of the last advance of the clock.
@@ -129,7 +129,7 @@ func TestScheduledWorkIsOnTime(t *testing.T) {
 		s.advance(8 * day)
 		s.ok(east, "DescribeKey", in)
 	}
-	newMaterial := editLast(func(e *history.Entry) { e.Answer.Material = "another" })
+	newMaterial := editLast(func(e *history.Entry) { e.Response.Material = "another" })
 	runEdited(t, setup{}, map[string]editedCase{
 		"a canceled deletion": {
 			func(s server) {
@@ -189,7 +189,7 @@ func TestScheduledWorkIsOnTime(t *testing.T) {
 			second["ImportType"] = "NEW_KEY_MATERIAL"
 			s.ok(east, "ImportKeyMaterial", second)
 			s.ok(east, "RotateKeyOnDemand", in)
-		}, editAt(4, func(e *history.Entry) { e.Answer.State = "PendingImport" }), "ImportKeyMaterial left it Enabled"},
+		}, editAt(4, func(e *history.Entry) { e.Response.State = "PendingImport" }), "ImportKeyMaterial left it Enabled"},
 		"a canceled deletion that needs no import": {func(s server) {
 			key, in := s.create(input{"Origin": "EXTERNAL"})
 			s.ok(east, "ImportKeyMaterial", s.importInput(east, key))
@@ -267,7 +267,7 @@ func TestResponsesFitTheirRequests(t *testing.T) {
 	succeed := editLast(func(e *history.Entry) {
 		e.Outcome = history.OK
 		e.Code = ""
-		e.Answer.Key = e.Ask.Key
+		e.Response.Key = e.Request.Key
 	})
 	runEdited(t, setup{}, map[string]editedCase{
 		"another key": {func(s server) {
@@ -280,7 +280,7 @@ func TestResponsesFitTheirRequests(t *testing.T) {
 		}, showLast("Enabled"), "returned the key state Enabled, but it leaves this key PendingDeletion"},
 		"Unavailable without a key store": {describe, showLast("Unavailable"), "only a key in a custom key store"},
 		"another kind of key": {
-			describe, editLast(func(e *history.Entry) { e.Answer.Spec = "RSA_2048" }), "to be a single-Region RSA_2048",
+			describe, editLast(func(e *history.Entry) { e.Response.Spec = "RSA_2048" }), "to be a single-Region RSA_2048",
 		},
 		"an undeclared error":      {describe, failLast(kmsapi.DisabledException), "AWS declares neither"},
 		"a dry run without DryRun": {encrypt, failLast(kmsapi.DryRunOperationException), "DryRun was not set"},
@@ -358,7 +358,7 @@ func TestRejectedCiphertextOfImportedKey(t *testing.T) {
 			func(s server) { s.ok(east, "Decrypt", encrypt(s, create(s))) },
 			both(failLast(kmsapi.IncorrectKeyException), func(h *history.History) {
 				origin := &h.Entries[len(h.Entries)-2]
-				origin.Ask.Key, origin.Answer.Key = "", ""
+				origin.Request.Key, origin.Response.Key = "", ""
 			}),
 			"Encrypt returned no key ID",
 		},
@@ -402,7 +402,7 @@ func TestIsolation(t *testing.T) {
 			leak(func(s server, in input) {
 				s.ok(east, "CreateAlias", input{"AliasName": "alias/a", "TargetKeyId": in["KeyId"]})
 				s.as(otherAccount).want(kmsapi.NotFoundException, east, "DescribeKey", input{"KeyId": "alias/a"})
-			}), both(repeatResponse, editLast(func(e *history.Entry) { e.Answer.Owner = history.DefaultAccount })),
+			}), both(repeatResponse, editLast(func(e *history.Entry) { e.Response.Owner = history.DefaultAccount })),
 			"looked for alias/a in account 222222222222",
 		},
 		"another account's key in a list": {leak(func(s server, _ input) {
@@ -449,7 +449,7 @@ func TestIsolation(t *testing.T) {
 			s.ok(east, "ListKeys", input{"Marker": s.ok(east, "ListKeys", input{"Limit": 1})("NextMarker")})
 		}), func(h *history.History) {
 			first, second := h.Entries[len(h.Entries)-2], &h.Entries[len(h.Entries)-1]
-			second.Answer.Keys = slices.Concat(first.Answer.Keys, second.Answer.Keys)
+			second.Response.Keys = slices.Concat(first.Response.Keys, second.Response.Keys)
 		}, "every item once"},
 	})
 }

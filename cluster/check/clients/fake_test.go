@@ -39,7 +39,7 @@ func newFakeService(seed uint64) *fakeService {
 // fill generates a history of n random requests, a few of which have an unknown outcome.
 func (s *fakeService) fill(n int) *history.History {
 	for i := range 5 {
-		s.call(&history.Entry{Operation: "CreateKey", Ask: history.Request{Description: fmt.Sprint("first ", i)}})
+		s.call(&history.Entry{Operation: "CreateKey", Request: history.Request{Description: fmt.Sprint("first ", i)}})
 	}
 	ops := []string{
 		"DescribeKey", "DescribeKey", "EnableKey", "EnableKey", "DisableKey", "ScheduleKeyDeletion", "CancelKeyDeletion", "UpdateKeyDescription",
@@ -48,14 +48,14 @@ func (s *fakeService) fill(n int) *history.History {
 	}
 	for i := len(s.h.Entries); i < n; i++ {
 		key := fmt.Sprint("key-", s.rng.IntN(5))
-		e := &history.Entry{Operation: ops[s.rng.IntN(len(ops))], Ask: history.Request{Key: key, Description: fmt.Sprint("text ", i)}}
+		e := &history.Entry{Operation: ops[s.rng.IntN(len(ops))], Request: history.Request{Key: key, Description: fmt.Sprint("text ", i)}}
 		switch e.Operation {
 		case "CreateAlias", "UpdateAlias", "DeleteAlias":
-			e.Ask = history.Request{Alias: fmt.Sprint("alias/", s.rng.IntN(3)), Target: key}
+			e.Request = history.Request{Alias: fmt.Sprint("alias/", s.rng.IntN(3)), Target: key}
 		case "RevokeGrant":
-			e.Ask.Grant = fmt.Sprint("grant-", s.rng.IntN(max(1, i/20)))
+			e.Request.Grant = fmt.Sprint("grant-", s.rng.IntN(max(1, i/20)))
 		case "ListAliases":
-			e.Ask = history.Request{}
+			e.Request = history.Request{}
 		}
 		if op, _ := kmsapi.Lookup(e.Operation); op.ReadOnly() {
 			e.Level = "strong"
@@ -84,7 +84,7 @@ func (s *fakeService) call(e *history.Entry) {
 		e.Outcome, e.Code = history.Rejected, code
 	}
 	if lost {
-		e.Outcome, e.Code, e.Answer = history.Unknown, "", history.Response{}
+		e.Outcome, e.Code, e.Response = history.Unknown, "", history.Response{}
 	}
 	s.h.Entries = append(s.h.Entries, *e)
 }
@@ -94,59 +94,59 @@ func (s *fakeService) do(n int, e *history.Entry) string {
 	switch e.Operation {
 	case "CreateKey":
 		id := fmt.Sprint("key-", len(s.keys))
-		s.keys[id] = &fakeKey{state: stateEnabled, text: e.Ask.Description, material: fmt.Sprint("m", n)}
-		e.Answer = history.Response{Key: id, State: stateEnabled, Description: e.Ask.Description, Material: s.keys[id].material}
+		s.keys[id] = &fakeKey{state: stateEnabled, text: e.Request.Description, material: fmt.Sprint("m", n)}
+		e.Response = history.Response{Key: id, State: stateEnabled, Description: e.Request.Description, Material: s.keys[id].material}
 	case "CreateGrant":
-		if code := s.doKey(n, e, s.keys[e.Ask.Key]); code != "" {
+		if code := s.doKey(n, e, s.keys[e.Request.Key]); code != "" {
 			return code
 		}
-		e.Answer.Grant = fmt.Sprint("grant-", len(s.grant))
-		s.grant[e.Answer.Grant] = e.Ask.Key
+		e.Response.Grant = fmt.Sprint("grant-", len(s.grant))
+		s.grant[e.Response.Grant] = e.Request.Key
 	case "RevokeGrant":
-		if s.grant[e.Ask.Grant] != e.Ask.Key {
+		if s.grant[e.Request.Grant] != e.Request.Key {
 			return kmsapi.NotFoundException
 		}
-		s.grant[e.Ask.Grant] = ""
+		s.grant[e.Request.Grant] = ""
 	case "ListGrants":
 		for id, key := range s.grant {
-			if key == e.Ask.Key {
-				e.Answer.Grants = append(e.Answer.Grants, id)
+			if key == e.Request.Key {
+				e.Response.Grants = append(e.Response.Grants, id)
 			}
 		}
 	case "CreateAlias", "UpdateAlias", "DeleteAlias", "ListAliases":
 		return s.doAlias(e)
 	default:
-		return s.doKey(n, e, s.keys[e.Ask.Key])
+		return s.doKey(n, e, s.keys[e.Request.Key])
 	}
 	return ""
 }
 
 func (s *fakeService) doAlias(e *history.Entry) string {
-	_, found := s.alias[e.Ask.Alias]
+	_, found := s.alias[e.Request.Alias]
 	switch {
 	case e.Operation == "ListAliases":
-		e.Answer.Aliases = map[string]string{}
-		maps.Copy(e.Answer.Aliases, s.alias)
-	case e.Operation != "DeleteAlias" && s.keys[e.Ask.Target].state == statePending:
+		e.Response.Aliases = map[string]string{}
+		maps.Copy(e.Response.Aliases, s.alias)
+	case e.Operation != "DeleteAlias" && s.keys[e.Request.Target].state == statePending:
 		return kmsapi.KMSInvalidStateException
 	case e.Operation == "CreateAlias" && found:
 		return kmsapi.AlreadyExistsException
 	case e.Operation != "CreateAlias" && !found:
 		return kmsapi.NotFoundException
 	case e.Operation == "DeleteAlias":
-		delete(s.alias, e.Ask.Alias)
+		delete(s.alias, e.Request.Alias)
 	default:
-		s.alias[e.Ask.Alias] = e.Ask.Target
+		s.alias[e.Request.Alias] = e.Request.Target
 	}
 	return ""
 }
 
 func (s *fakeService) doKey(n int, e *history.Entry, p *fakeKey) string {
 	pending := p.state == statePending
-	e.Answer.Key = e.Ask.Key
+	e.Response.Key = e.Request.Key
 	switch e.Operation {
 	case "DescribeKey":
-		e.Answer = history.Response{Key: e.Ask.Key, State: p.state, Description: p.text, Material: p.material}
+		e.Response = history.Response{Key: e.Request.Key, State: p.state, Description: p.text, Material: p.material}
 		return ""
 	case "CancelKeyDeletion":
 		if !pending {
@@ -166,7 +166,7 @@ func (s *fakeService) doKey(n int, e *history.Entry, p *fakeKey) string {
 	case "ScheduleKeyDeletion":
 		p.state = statePending
 	case "UpdateKeyDescription":
-		p.text = e.Ask.Description
+		p.text = e.Request.Description
 	default:
 		if p.state == stateDisabled {
 			return kmsapi.DisabledException
@@ -174,7 +174,7 @@ func (s *fakeService) doKey(n int, e *history.Entry, p *fakeKey) string {
 		if e.Operation == "RotateKeyOnDemand" {
 			p.material = fmt.Sprint("m", n)
 		} else if e.Operation == "GenerateDataKey" {
-			e.Answer.Material = p.material
+			e.Response.Material = p.material
 		}
 	}
 	return ""

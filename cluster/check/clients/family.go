@@ -120,20 +120,20 @@ func newDirectory(requests []*request) directory {
 		}
 	}
 	for _, r := range requests {
-		for _, name := range []string{r.Ask.Key, r.Ask.Target, r.Ask.Alias, r.Answer.Key} {
+		for _, name := range []string{r.Request.Key, r.Request.Target, r.Request.Alias, r.Response.Key} {
 			addAccount(d.users, name, r.account())
 		}
-		if r.Answer.MultiRegion {
-			d.multi[r.Answer.Key] = true
+		if r.Response.MultiRegion {
+			d.multi[r.Response.Key] = true
 		}
 		if r.Operation == "CreateKey" {
-			addAccount(d.creators, r.Answer.Key, r.account())
+			addAccount(d.creators, r.Response.Key, r.account())
 		}
-		d.shown[r.Answer.Key] = true
-		for _, id := range r.Answer.Keys {
+		d.shown[r.Response.Key] = true
+		for _, id := range r.Response.Keys {
 			d.shown[id] = true
 		}
-		for _, id := range r.Answer.Aliases { // maps each alias to its key ID
+		for _, id := range r.Response.Aliases { // maps each alias to its key ID
 			d.shown[id] = true
 		}
 	}
@@ -261,12 +261,12 @@ func (f *family) hasUnlinkedPrimaries() bool {
 		if r.Outcome == history.Rejected {
 			continue
 		}
-		link(r.Region, r.Ask.ToRegion)
-		link(r.Region, r.Answer.Primary)
-		for _, replica := range r.Answer.Replicas {
+		link(r.Region, r.Request.ToRegion)
+		link(r.Region, r.Response.Primary)
+		for _, replica := range r.Response.Replicas {
 			link(r.Region, replica)
 		}
-		if r.Answer.Primary == r.Region {
+		if r.Response.Primary == r.Region {
 			primaries[r.Region] = true
 		}
 	}
@@ -324,7 +324,7 @@ func (a *analysis) addBypass(f *family, mark history.Mark) {
 	if !f.multi && mark.Place != "" && mark.Place != f.region {
 		return
 	}
-	createdLater := f.creation != nil && f.creation.Start > mark.Until && !f.creation.Ask.Chosen
+	createdLater := f.creation != nil && f.creation.Start > mark.Until && !f.creation.Request.Chosen
 	if mark.Kind == history.KindGap && createdLater {
 		return
 	}
@@ -350,7 +350,7 @@ func (a *analysis) replicationGap(m *member, mark history.Mark) interval {
 		return gap
 	}
 	i := slices.IndexFunc(m.family.requests, func(r *request) bool {
-		return r.key == m && r.ok() && r.strong() && r.Start > mark.Until && r.Answer.State != "Creating"
+		return r.key == m && r.ok() && r.strong() && r.Start > mark.Until && r.Response.State != "Creating"
 	})
 	if i >= 0 {
 		gap.end = min(gap.end, m.family.requests[i].End)
@@ -438,7 +438,7 @@ func (m *member) writesIn(operation string) []*request {
 // replications returns the ReplicateKey requests that may have created the member.
 func (m *member) replications() []*request {
 	all := slices.Clone(m.family.writes["ReplicateKey"])
-	return slices.DeleteFunc(all, func(r *request) bool { return r.Ask.ToRegion != m.region })
+	return slices.DeleteFunc(all, func(r *request) bool { return r.Request.ToRegion != m.region })
 }
 
 // assessMember derives what the checkers must allow for a key in one Region: its states at the start of

@@ -20,7 +20,7 @@ func sequentialHistory(entries ...history.Entry) *history.History {
 func onKey(operation, state string) history.Entry {
 	e := call("c", "us-east-1", "", operation, 0, 0, history.Request{Key: "k"}, history.Response{})
 	if state != "" {
-		e.Answer = history.Response{Key: "k", State: state}
+		e.Response = history.Response{Key: "k", State: state}
 	}
 	return e
 }
@@ -57,9 +57,9 @@ func TestResponseIsWrongOnlyOnEvidence(t *testing.T) {
 	primaryIn := func(region, replica string) history.Entry {
 		e := on
 		e.Region = region
-		e.Answer.MultiRegion = true
-		e.Answer.Primary = region
-		e.Answer.Replicas = []string{replica}
+		e.Response.MultiRegion = true
+		e.Response.Primary = region
+		e.Response.Replicas = []string{replica}
 		return e
 	}
 	diverged := sequentialHistory(primaryIn("us-east-1", "eu-west-1"), primaryIn("eu-west-1", "us-east-1"))

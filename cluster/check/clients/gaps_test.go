@@ -24,7 +24,7 @@ func TestDeletionDateFitsItsPeriod(t *testing.T) {
 		}
 	}
 	shift := func(d time.Duration) func(*history.History) {
-		return editLast(func(e *history.Entry) { e.Answer.Deletion += int64(d.Seconds()) })
+		return editLast(func(e *history.Entry) { e.Response.Deletion += int64(d.Seconds()) })
 	}
 	const wrong = "ScheduleKeyDeletion for 20 days returned the date "
 	runEdited(t, setup{}, map[string]editedCase{
@@ -50,10 +50,10 @@ func TestExpiredMaterialStaysExpired(t *testing.T) {
 	}
 	runEdited(t, setup{}, map[string]editedCase{
 		"a failed import": {expireAndImport, editAt(2, func(e *history.Entry) {
-			e.Outcome, e.Code, e.Answer = history.Rejected, kmsapi.ValidationException, history.Response{}
+			e.Outcome, e.Code, e.Response = history.Rejected, kmsapi.ValidationException, history.Response{}
 		}), `its material not to be "expired"`},
 		"an import without a response": {expireAndImport, editAt(2, func(e *history.Entry) {
-			e.Outcome, e.Answer = history.Unknown, history.Response{}
+			e.Outcome, e.Response = history.Unknown, history.Response{}
 		}), "converged +unjudged"},
 	})
 }
@@ -116,11 +116,11 @@ func TestFreshReportsOnlyFormerValues(t *testing.T) {
 		h, err := history.Read(strings.NewReader(string(text)))
 		kmstest.OK(t, err)
 		h.Entries[1].Level = level
-		h.Entries[1].Answer.State = "Disabled"
+		h.Entries[1].Response.State = "Disabled"
 		var violated []string
 		for _, v := range ofResponses(h) {
 			if !v.OK() {
-				violated = append(violated, v.Judge)
+				violated = append(violated, v.Checker)
 			}
 		}
 		if got := strings.Join(violated, " "); got != want {

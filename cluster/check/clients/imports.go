@@ -40,19 +40,19 @@ func (a *analysis) findImports(f *family) {
 	for _, r := range imports {
 		switch {
 		case r.ok():
-			ids = append(ids, r.Answer.Material)
-		case r.Ask.NewMaterial, first == nil && len(earlier) == 0:
+			ids = append(ids, r.Response.Material)
+		case r.Request.NewMaterial, first == nil && len(earlier) == 0:
 			ids = append(ids, unseenMaterial)
 		}
 	}
 	slices.Sort(ids)
 	expiries := map[*request]*deadline{}
 	for _, r := range imports {
-		expiries[r] = a.expiryDate(r.Ask.ValidTo, r, f.origin())
+		expiries[r] = a.expiryDate(r.Request.ValidTo, r, f.origin())
 	}
 	for _, id := range slices.Compact(ids) {
 		x := &importedMaterial{id: id, copies: map[*member]*timeline[*deadline]{}}
-		x.first = first != nil && first.Answer.Material == id
+		x.first = first != nil && first.Response.Material == id
 		if len(earlier) > 0 {
 			x.first = earlier[0].ID == id
 		}
@@ -78,9 +78,9 @@ func firstImport(imports []*request) *request {
 	first := imports[i]
 	mayImportOtherBefore := func(r *request) bool {
 		if r.ok() {
-			return r.Start <= first.End && r.Answer.Material != first.Answer.Material
+			return r.Start <= first.End && r.Response.Material != first.Response.Material
 		}
-		return r.Start <= first.End && (r.Ask.NewMaterial || first.Ask.NewMaterial)
+		return r.Start <= first.End && (r.Request.NewMaterial || first.Request.NewMaterial)
 	}
 	if slices.ContainsFunc(imports, mayImportOtherBefore) {
 		return nil
@@ -99,7 +99,7 @@ func (a *analysis) permanentFrom(f *family, id string) int64 {
 		introduced = always
 	}
 	for _, r := range imports {
-		if !r.ok() || r.Answer.Material == id {
+		if !r.ok() || r.Response.Material == id {
 			introduced = min(introduced, r.Start)
 		}
 	}
@@ -128,7 +128,7 @@ func (a *analysis) expiryDate(validTo int64, cause, from *request) *deadline {
 // settingsIn returns the writes to the copy of material x in the Region of m.
 func (x *importedMaterial) settingsIn(m *member, expiries map[*request]*deadline) []setting {
 	var settings []setting
-	mayConcern := func(r *request) bool { return !r.ok() || r.Answer.Material == x.id }
+	mayConcern := func(r *request) bool { return !r.ok() || r.Response.Material == x.id }
 	for _, r := range m.writesIn("ImportKeyMaterial") {
 		if mayConcern(r) {
 			settings = append(settings, setting{stepOf(r), expiries[r]})
@@ -182,11 +182,11 @@ func (f *family) mayNeed(material string, t int64) bool {
 // needs it to be the first material, or one that another request has added.
 func (f *family) mayReimport(r *request) bool {
 	mayAdd := func(w *request) bool {
-		return w.Ask.NewMaterial && w.Start <= r.End && (!w.ok() || w.Answer.Material == r.Answer.Material)
+		return w.Request.NewMaterial && w.Start <= r.End && (!w.ok() || w.Response.Material == r.Response.Material)
 	}
-	_, addedEarlier := f.start.storedMaterial(r.Answer.Material)
+	_, addedEarlier := f.start.storedMaterial(r.Response.Material)
 	mayBeAdded := addedEarlier || slices.ContainsFunc(f.writes["ImportKeyMaterial"], mayAdd)
-	return mayBeAdded || f.mayNeed(r.Answer.Material, always)
+	return mayBeAdded || f.mayNeed(r.Response.Material, always)
 }
 
 // noMaterial is an ID that no material has.
@@ -297,7 +297,7 @@ func (m *member) overdueExpiry(v interval) *deadline {
 func (a *analysis) statesAfter(m *member, r *request) states {
 	f := m.family
 	v := r.interval()
-	material := r.Answer.Material
+	material := r.Response.Material
 	mayStayDisabled := onlyIf(r.End >= m.incompleteFrom, disabled)
 	switch {
 	case !f.mayImport:
@@ -310,8 +310,8 @@ func (a *analysis) statesAfter(m *member, r *request) states {
 		stays := onlyIf(may, pendingImport|disabled) | onlyIf(mayBePending, disabled) | mayStayDisabled
 		return onlyIf(!must, enabled) | stays
 	case r.op.effect == deleteMaterial:
-		deletesCurrent := a.detailed && r.Ask.Material == ""
-		material = cmp.Or(material, r.Ask.Material)
+		deletesCurrent := a.detailed && r.Request.Material == ""
+		material = cmp.Or(material, r.Request.Material)
 		if deletesCurrent || m.needs(material, v) {
 			return pendingImport | mayStayDisabled
 		}

@@ -18,7 +18,7 @@ func (a *analysis) checkScope(r *request) {
 	if r.Outcome == history.Unknown || !a.detailed || a.mayBeInjected(r) {
 		return
 	}
-	named, err := arn.Parse(r.Ask.SentID)
+	named, err := arn.Parse(r.Request.SentID)
 	isARN := err == nil && named.Form.IsARN()
 	var problem string
 	switch {
@@ -40,7 +40,7 @@ func (a *analysis) checkScope(r *request) {
 // wrongForOtherRegion checks a request with the ARN of another Region's key or alias, which its own Region cannot find.
 func (a *analysis) wrongForOtherRegion(r *request, region string) string {
 	// These may fail because of their ciphertext's key, or their alias's old target, before they look at the ARN.
-	hasOtherKey := r.Ask.Blob != "" || r.Operation == "UpdateAlias"
+	hasOtherKey := r.Request.Blob != "" || r.Operation == "UpdateAlias"
 	isNeverDenied := r.Caller == history.Root && a.fixedPrincipals
 	switch {
 	case r.Code == kmsapi.NotFoundException:
@@ -57,7 +57,7 @@ func (a *analysis) wrongForOtherRegion(r *request, region string) string {
 // revealsAbsence checks a NotFoundException for an ARN of another account. KMS denies such a request instead, so that
 // the caller cannot learn which keys exist.
 func (a *analysis) revealsAbsence(r *request, account string) string {
-	mayBeAboutOther := r.Ask.Blob != "" || (r.isOpaque() && (r.op.crossAccount || r.op.changes(aliases)))
+	mayBeAboutOther := r.Request.Blob != "" || (r.isOpaque() && (r.op.crossAccount || r.op.changes(aliases)))
 	mayBeJustDeleted := anyOverlaps(a.advances, r.interval())
 	if r.Caller == "" || r.SoftAuth || r.isService() || mayBeAboutOther || mayBeJustDeleted {
 		return ""
@@ -67,15 +67,15 @@ func (a *analysis) revealsAbsence(r *request, account string) string {
 
 // wrongOwner checks that an authorized request shows only what belongs to the account and the Region that it named.
 func (a *analysis) wrongOwner(r *request) string {
-	for _, id := range r.Answer.Grants {
+	for _, id := range r.Response.Grants {
 		if m := a.grantKeys[id]; m != nil && m.region != r.Region {
 			return fmt.Sprintf("in %s showed a grant of %s", r.Region, m)
 		}
 	}
 	isEnforced := r.Caller != "" && !r.SoftAuth && !r.isService()
-	retiring, err := arn.ParsePrincipal(r.Ask.Retiring)
+	retiring, err := arn.ParsePrincipal(r.Request.Retiring)
 	if r.op.shows(grants) && err == nil && retiring.Account != r.account() && isEnforced {
-		return fmt.Sprintf("showed account %s the grants that %s may retire", r.account(), r.Ask.Retiring)
+		return fmt.Sprintf("showed account %s the grants that %s may retire", r.account(), r.Request.Retiring)
 	}
 	if r.key == nil {
 		return ""
@@ -83,12 +83,12 @@ func (a *analysis) wrongOwner(r *request) string {
 	account, _ := r.scope()
 	owner := r.key.family.owner
 	// A symmetric ciphertext names its own key, in whichever account. A bare key ID only confirms it.
-	namesAccount := r.Ask.SentID != "" || r.Ask.Alias != "" || r.Operation != "Decrypt"
+	namesAccount := r.Request.SentID != "" || r.Request.Alias != "" || r.Operation != "Decrypt"
 	switch {
-	case r.Answer.Key != "" && namesAccount && account != "" && owner != account:
-		name := cmp.Or(r.Ask.Alias, r.Ask.Key, "a new key")
+	case r.Response.Key != "" && namesAccount && account != "" && owner != account:
+		name := cmp.Or(r.Request.Alias, r.Request.Key, "a new key")
 		return fmt.Sprintf("looked for %s in account %s, but returned key %s of account %s",
-			name, account, r.Answer.Key, owner)
+			name, account, r.Response.Key, owner)
 	case owner != r.account() && !r.op.crossAccount && isEnforced:
 		return fmt.Sprintf("does not work across accounts, but account %s used it on %s of account %s",
 			r.account(), r.key, owner)
@@ -108,21 +108,21 @@ func (a *analysis) checkUniqueKeys(generated map[string]*request) {
 	current := map[string]bool{}        // the keys that were generated since the last reset
 	firstShown := map[string]*request{} // by key ID
 	for _, r := range a.requests {
-		if r.Answer.Key != "" {
-			firstShown[r.Answer.Key] = cmp.Or(firstShown[r.Answer.Key], r)
+		if r.Response.Key != "" {
+			firstShown[r.Response.Key] = cmp.Or(firstShown[r.Response.Key], r)
 		}
 		switch {
-		case strings.HasPrefix(r.Ask.Alias, arn.AWSAliasPrefix), r.Operation == "ReEncrypt" && !r.ok():
+		case strings.HasPrefix(r.Request.Alias, arn.AWSAliasPrefix), r.Operation == "ReEncrypt" && !r.ok():
 			// The first use of an AWS managed key creates it. A recording omits the SourceKeyId of a ReEncrypt.
 			mayHaveCreated[r.account()] = true
 		case r.op.effect != create:
 		case r.Outcome == history.Unknown:
 			mayHaveCreated[r.account()] = true
-			mayHaveChosen[r.account()] = mayHaveChosen[r.account()] || r.Ask.Chosen
-		case r.ok() && !r.Ask.Chosen:
-			a.checkNewID(r, firstShown[r.Answer.Key])
-			generated[r.Answer.Key] = r
-			current[r.Answer.Key] = true
+			mayHaveChosen[r.account()] = mayHaveChosen[r.account()] || r.Request.Chosen
+		case r.ok() && !r.Request.Chosen:
+			a.checkNewID(r, firstShown[r.Response.Key])
+			generated[r.Response.Key] = r
+			current[r.Response.Key] = true
 		}
 	}
 	for _, m := range a.members {
@@ -147,7 +147,7 @@ func (a *analysis) checkNewID(r, first *request) {
 	}
 	isRetry := r.Invocation != "" && r.Invocation == first.Invocation
 	if first.End < r.Start && !isRetry {
-		text := fmt.Sprintf("CreateKey returned key %s, which %s had already shown", r.Answer.Key, first.Operation)
+		text := fmt.Sprintf("CreateKey returned key %s, which %s had already shown", r.Response.Key, first.Operation)
 		a.report(isolation, text, first, r)
 	}
 }
@@ -171,11 +171,11 @@ func (a *analysis) checkNeverSeen(m *member, creation *request, sinceReset bool)
 // checkBinding checks a request that presents a ciphertext, signature or MAC. It may succeed only with the key, and
 // with the encryption context or message, that produced it.
 func (a *analysis) checkBinding(r *request) {
-	presented := cmp.Or(r.Ask.Blob, r.Ask.Signature)
-	if presented == "" || r.Ask.DryRun || r.Outcome == history.Unknown {
+	presented := cmp.Or(r.Request.Blob, r.Request.Signature)
+	if presented == "" || r.Request.DryRun || r.Outcome == history.Unknown {
 		return
 	}
-	origin, similar := a.origins[presented], a.bareOrigins[r.Ask.Bare]
+	origin, similar := a.origins[presented], a.bareOrigins[r.Request.Bare]
 	isRejected := r.Code == kmsapi.InvalidCiphertextException || r.Code == kmsapi.KMSInvalidSignatureException ||
 		r.Code == kmsapi.KMSInvalidMacException
 	switch {
@@ -185,7 +185,7 @@ func (a *analysis) checkBinding(r *request) {
 		return
 	case similar != nil && r.ok():
 		bound := "ciphertext with another encryption context"
-		if r.Ask.Signature != "" {
+		if r.Request.Signature != "" {
 			bound = "signature or MAC for another message"
 		}
 		a.report(isolation, fmt.Sprintf("%s accepted a %s than that of %s", r.Operation, bound, similar.Operation),
@@ -213,7 +213,7 @@ func (a *analysis) checkSameKey(origin, r *request) {
 	f, other := origin.key.family, used.family
 	// A symmetric ciphertext names its key. Any other output fits each key with the same material.
 	mustBeSame := a.isSymmetric(r) || (a.hasOwnMaterial(f) && a.hasOwnMaterial(other))
-	encrypted, decrypted := origin.Answer.Material, r.Answer.Material
+	encrypted, decrypted := origin.Response.Material, r.Response.Material
 	sameMaterial := encrypted == "" || decrypted == "" || encrypted == decrypted
 	switch {
 	case mustBeSame && (f.id != other.id || f.owner != other.owner):
@@ -227,5 +227,5 @@ func (a *analysis) checkSameKey(origin, r *request) {
 
 // hasOwnMaterial reports whether the server generated the key's material, so that no other key has it.
 func (a *analysis) hasOwnMaterial(f *family) bool {
-	return a.extended && f.creation != nil && !f.creation.Ask.Chosen && f.creation.Answer.Origin == ""
+	return a.extended && f.creation != nil && !f.creation.Request.Chosen && f.creation.Response.Origin == ""
 }

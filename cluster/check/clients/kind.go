@@ -59,21 +59,21 @@ func (a *analysis) findKind(f *family) {
 		}
 		changesImport := r.ok() && r.op.changes(importedMaterials)
 		switch {
-		case changesImport || r.Answer.Origin == external || r.Answer.State == "PendingImport":
+		case changesImport || r.Response.Origin == external || r.Response.State == "PendingImport":
 			f.imported = true
 			f.mayBeInStore = false
 		case showsKind: // AWS_KMS or a custom key store
 			f.mayImport = false
-			f.mayBeInStore = r.Answer.Origin != ""
+			f.mayBeInStore = r.Response.Origin != ""
 		case r.op.effect == create && r.ok(): // a key for imported material would be PendingImport
 			f.mayImport = false
 		}
-		if r.Answer.Material != "" { // only a symmetric key has material IDs
+		if r.Response.Material != "" { // only a symmetric key has material IDs
 			f.symmetric = true
 		}
 	}
 	if a.detailed && f.creation != nil { // CreateKey's response overrides the others
-		f.imported = f.creation.Answer.Origin == external
+		f.imported = f.creation.Response.Origin == external
 	}
 	if f.symmetric { // known from a material ID, which a key in a custom key store lacks
 		f.mayBeInStore = false
@@ -91,5 +91,5 @@ func (f *family) kindAt(r *request) *kind {
 	if !sameKey || max(r.End, f.described.End) >= f.restored {
 		return nil
 	}
-	return new(kindOf(&f.described.Answer))
+	return new(kindOf(&f.described.Response))
 }

@@ -262,8 +262,8 @@ func TestLoggedFollowsOtherVerdicts(t *testing.T) {
 	read := call("c", loggedRegion, "", "ListKeys", 1, 2, history.Request{}, history.Response{})
 	for want, e := range map[string]history.Entry{"exits": read, "exits logged": attempt(1, "a", "", "")} {
 		var names []string
-		for _, v := range Join(All(loggedHistory([]history.Entry{e}), Options{}), Verdict{Judge: "exits"}) {
-			names = append(names, v.Judge)
+		for _, v := range Join(All(loggedHistory([]history.Entry{e}), Options{}), Verdict{Checker: "exits"}) {
+			names = append(names, v.Checker)
 		}
 		if got := strings.Join(names[len(checkers):], " "); got != want {
 			t.Errorf("%s: the last verdicts are %q, want %q", e.Operation, got, want)
@@ -294,8 +294,8 @@ func BenchmarkLogged(b *testing.B) {
 
 func TestProgressFollowsLogged(t *testing.T) {
 	var got []string
-	for _, v := range Join([]Verdict{{Judge: "fresh"}, {Judge: logged}}, Verdict{Judge: "logs"}, Verdict{Judge: "progress"}) {
-		got = append(got, v.Judge)
+	for _, v := range Join([]Verdict{{Checker: "fresh"}, {Checker: logged}}, Verdict{Checker: "logs"}, Verdict{Checker: "progress"}) {
+		got = append(got, v.Checker)
 	}
 	if got, want := strings.Join(got, " "), "fresh logs logged progress"; got != want {
 		t.Errorf("got the verdicts %q, want %q", got, want)

@@ -40,7 +40,7 @@ import (
 
 // ofResponses returns the verdicts of all checkers but "logged", which would find most edits of a recording first.
 func ofResponses(h *history.History) []clients.Verdict {
-	isLogged := func(v clients.Verdict) bool { return v.Judge == "logged" }
+	isLogged := func(v clients.Verdict) bool { return v.Checker == "logged" }
 	return slices.DeleteFunc(clients.All(h, clients.Options{}), isLogged)
 }
 
@@ -221,7 +221,7 @@ func TestRetriesAroundLostResponse(t *testing.T) {
 func startOneNode(t *testing.T, retention operate.Retention) server {
 	return server{t: t, Cluster: bubbletest.New(t, bubbletest.Options{
 		Options: operate.Options{Regions: []string{east}, Nodes: 1, Retention: retention},
-		Change:  func(c *node.Config) { c.Leaving.Bytes = 1 },
+		Change:  func(c *node.Config) { c.ArchivePace.Bytes = 1 },
 	})}
 }
 
@@ -340,16 +340,16 @@ func TestNewKeyHasRequestedKind(t *testing.T) {
 	signing := input{"CustomerMasterKeySpec": "ECC_NIST_P256", "KeyUsage": "SIGN_VERIFY"}
 	runEdited(t, setup{}, map[string]editedCase{
 		"spec": {
-			create(mac), editLast(func(e *history.Entry) { e.Answer.Spec = "HMAC_512" }),
+			create(mac), editLast(func(e *history.Entry) { e.Response.Spec = "HMAC_512" }),
 			"CreateKey of a HMAC_256 key for GENERATE_VERIFY_MAC returned a single-Region HMAC_512 key",
 		},
 		"usage": {
-			create(signing), editLast(func(e *history.Entry) { e.Answer.Usage = "KEY_AGREEMENT" }),
+			create(signing), editLast(func(e *history.Entry) { e.Response.Usage = "KEY_AGREEMENT" }),
 			"for SIGN_VERIFY returned .* for KEY_AGREEMENT",
 		},
 		"an earlier release": {create(mac), func(h *history.History) {
 			h.Header.Detail = 2
-			h.Entries[0].Ask = history.Request{}
+			h.Entries[0].Request = history.Request{}
 		}, "converged +unjudged"},
 	})
 }

@@ -29,8 +29,8 @@ func TestMarksExcuse(t *testing.T) {
 	notFound.Code = "NotFoundException"
 	deletedAt100 := []history.Entry{create, pendingAt100[1], notFound}
 	dated := []history.Entry{create, call("c", region, "", "ScheduleKeyDeletion", 50, 51, named, shown(statePending))}
-	dated[0].Answer.Created = 1e9
-	dated[1].Answer.Deletion = 1e9 + int64((40 * day).Seconds())
+	dated[0].Response.Created = 1e9
+	dated[1].Response.Deletion = 1e9 + int64((40 * day).Seconds())
 	slowWithoutMajority := []history.Mark{
 		history.ScheduledFault{Kind: "skew", Parameters: map[string]string{"by": "-960h"}}.Mark(1),
 		{Kind: "partition", At: 2, Until: 12},

@@ -38,20 +38,20 @@ func (r *request) currentMaterial() string {
 	if !r.op.shows(currentMaterial) { // others, such as Decrypt, may name any material
 		return ""
 	}
-	return r.Answer.Material
+	return r.Response.Material
 }
 
 // listedMaterial returns the current material according to ListKeyRotations, or "".
 func (f *family) listedMaterial(r *request) string {
-	switch rotations := r.Answer.Rotations; {
-	case r.Answer.More:
+	switch rotations := r.Response.Rotations; {
+	case r.Response.More:
 		return ""
 	case len(rotations) > 0:
 		return rotations[len(rotations)-1]
 	case r.laterPage:
 		return ""
-	case f.creation != nil && f.creation.Answer.Material != "":
-		return f.creation.Answer.Material
+	case f.creation != nil && f.creation.Response.Material != "":
+		return f.creation.Response.Material
 	}
 	return firstMaterial
 }
@@ -144,10 +144,10 @@ func (a *analysis) explainsListedRotations(f *family, r *request) bool {
 	if r.End >= min(f.knownUntil, f.firstGap()) || f.mayPrecedeStart(r) {
 		return true
 	}
-	if status := r.Answer.Rotation; status != nil && status.InProgress {
+	if status := r.Response.Rotation; status != nil && status.InProgress {
 		return firstStart(f.writes["RotateKeyOnDemand"]) <= r.End
 	}
-	return len(r.Answer.Rotations) == 0 || a.mayHaveRotated(f, len(r.Answer.Rotations)-f.earlierRotations(), r)
+	return len(r.Response.Rotations) == 0 || a.mayHaveRotated(f, len(r.Response.Rotations)-f.earlierRotations(), r)
 }
 
 // checkRotationsEnd checks that no acknowledged RotateKeyOnDemand of key f is lost: reads must stop showing
@@ -217,7 +217,7 @@ func (a *analysis) rotationEnd(f *family, rotation *request) *request {
 		return rotation
 	}
 	for _, r := range f.requests {
-		idle := r.Answer.Rotation != nil && !r.Answer.Rotation.InProgress
+		idle := r.Response.Rotation != nil && !r.Response.Rotation.InProgress
 		if idle && r.Start > rotation.End && r.strong() && f.atPrimary(r) {
 			return r
 		}
@@ -229,11 +229,11 @@ func (a *analysis) rotationEnd(f *family, rotation *request) *request {
 // are in order of completion and have all ended at once.
 func (a *analysis) checkRotationsListed(f *family, rotations []*request) {
 	for _, r := range f.requests {
-		if !r.op.shows(rotationList) || !r.ok() || r.laterPage || r.Answer.More || r.End >= f.knownUntil {
+		if !r.op.shows(rotationList) || !r.ok() || r.laterPage || r.Response.More || r.End >= f.knownUntil {
 			continue
 		}
 		due := countWhile(rotations, func(rotation *request) bool { return rotation.End < r.freshFrom })
-		if listed := max(0, len(r.Answer.Rotations)-f.earlierRotations()); listed < due {
+		if listed := max(0, len(r.Response.Rotations)-f.earlierRotations()); listed < due {
 			const lost = "an acknowledged rotation of key %s is lost: ListKeyRotations shows %d of %d"
 			a.report(linearizable, fmt.Sprintf(lost, f.id, listed, due), append(rotations[:due:due], r)...)
 		}

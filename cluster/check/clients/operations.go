@@ -294,7 +294,7 @@ func declares(name, code string) bool {
 // recordings omit.
 func (r *request) isOpaque() bool {
 	involvesNoReplica := r.key != nil && r.Code == kmsapi.NotFoundException && r.op.changes(regions) &&
-		(!r.key.family.multi || r.Ask.ToRegion == r.Region)
+		(!r.key.family.multi || r.Request.ToRegion == r.Region)
 	return slices.Contains(r.op.opaque, r.Code) && !involvesNoReplica
 }
 

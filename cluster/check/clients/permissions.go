@@ -64,7 +64,7 @@ func (q query) matches(statements []history.Statement) certainty {
 
 // isGranted reports whether CreateGrant g may name the caller and the action.
 func (q query) isGranted(g *request) bool {
-	return q.names(g.Ask.Grantee) != no && slices.Contains(strings.Split(g.Ask.Operations, ","), q.action)
+	return q.names(g.Request.Grantee) != no && slices.Contains(strings.Split(g.Request.Operations, ","), q.action)
 }
 
 // names reports whether a principal of a policy or grant stands for the caller. An account stands for all of its

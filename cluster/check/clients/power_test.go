@@ -30,7 +30,7 @@ func acknowledgeLost(h *history.History) {
 		e.Code = ""
 		e.Injected = ""
 		if e.Operation == "CreateGrant" {
-			e.Answer.Grant = "lost"
+			e.Response.Grant = "lost"
 		}
 		h.Entries = append(h.Entries, e)
 	}
@@ -56,7 +56,7 @@ func failLast(code string) func(*history.History) {
 	return editLast(func(e *history.Entry) {
 		e.Outcome = history.Rejected
 		e.Code = code
-		e.Answer = history.Response{}
+		e.Response = history.Response{}
 	})
 }
 
@@ -199,7 +199,7 @@ func TestViolationsAreFoundWithoutSweep(t *testing.T) {
 			s.ok(east, "DeleteImportedKeyMaterial", input{"KeyId": key})
 			s.ok(east, "ImportKeyMaterial", s.materialInput(east, key, 1))
 			s.ok(east, "DescribeKey", input{"KeyId": key})
-		}, editLast(func(e *history.Entry) { e.Answer.State = "PendingImport" }), "showed it to be PendingImport"},
+		}, editLast(func(e *history.Entry) { e.Response.State = "PendingImport" }), "showed it to be PendingImport"},
 		"a rotation after DisableKeyRotation": {func(s server) {
 			_, in := create(s, false)
 			s.ok(east, "EnableKeyRotation", in)
@@ -238,7 +238,7 @@ func TestViolationsAreFoundWithoutSweep(t *testing.T) {
 			_, err := s.api().AddRule(s.t.Context(), rules.Rule{Effect: rules.ShortPage})
 			kmstest.OK(s.t, err)
 			s.ok(east, "ListKeys", input{"Marker": s.ok(east, "ListKeys", input{})("NextMarker")})
-		}, editLast(func(e *history.Entry) { e.Answer.Keys = nil }), "ListKeys showed it to be absent"},
+		}, editLast(func(e *history.Entry) { e.Response.Keys = nil }), "ListKeys showed it to be absent"},
 		"an alias that outlives its replica": {func(s server) {
 			key, in := create(s, true)
 			s.ok(west, "CreateAlias", input{"AliasName": "alias/a", "TargetKeyId": key})
@@ -249,7 +249,7 @@ func TestViolationsAreFoundWithoutSweep(t *testing.T) {
 			s.replicate(key)
 			s.ok(west, "ListAliases", in)
 		}, editLast(func(e *history.Entry) {
-			e.Answer.Aliases = map[string]string{"alias/a": e.Ask.Key}
+			e.Response.Aliases = map[string]string{"alias/a": e.Request.Key}
 		}), "alias alias/a"},
 		"a grant that RetireGrant does not find": {func(s server) {
 			key, _ := create(s, false)
@@ -300,7 +300,7 @@ func TestViolationsAreFoundWithoutSweep(t *testing.T) {
 			"rejected a valid ciphertext",
 		},
 		"a plaintext of a re-created replica after a takeover": {
-			decryptAfter(recreate, takeOver), editLast(func(e *history.Entry) { e.Answer.Plain = "00" }), "wrong plaintext",
+			decryptAfter(recreate, takeOver), editLast(func(e *history.Entry) { e.Response.Plain = "00" }), "wrong plaintext",
 		},
 		"after a restore": {func(s server) {
 			key, _ := create(s, true)

@@ -31,28 +31,28 @@ func (a *analysis) addPropertySteps(r *request) {
 	s := stepOf(r)
 	switch {
 	case r.op.changes(keyPolicy):
-		a.policy(m).add(s.writing(policyValue(r.Ask.Policy)))
+		a.policy(m).add(s.writing(policyValue(r.Request.Policy)))
 	case r.op.shows(keyPolicy):
-		hasDefaultName := r.Ask.PolicyName == ""
-		isKnown := policyValue(r.Answer.Policy) != anyValue
+		hasDefaultName := r.Request.PolicyName == ""
+		isKnown := policyValue(r.Response.Policy) != anyValue
 		if hasDefaultName && isKnown {
 			a.policy(m).add(s.reading(a.isPolicyOf(r)))
 		}
 	case r.op.shows(tags):
-		names := sortedKeys(r.Answer.Tags)
+		names := sortedKeys(r.Response.Tags)
 		for _, name := range names {
-			a.tag(m, name).add(s.reading(is(r.Answer.Tags[name])))
+			a.tag(m, name).add(s.reading(is(r.Response.Tags[name])))
 		}
 		a.addList(a.tagsOf(m), r, names) // a complete list also shows that all other tags are absent
 	case r.op.shows(rotationList):
-		a.addList(a.ownCollection("rotations", m), r, r.Answer.Rotations)
+		a.addList(a.ownCollection("rotations", m), r, r.Response.Rotations)
 	default:
 		a.addTagChange(r)
 	}
 }
 
 func (a *analysis) addTagChange(r *request) {
-	change, m := r.Ask.Tags, r.key
+	change, m := r.Request.Tags, r.key
 	if change == nil {
 		return
 	}
@@ -63,7 +63,7 @@ func (a *analysis) addTagChange(r *request) {
 		case "CreateKey": // the key's creation writes the tag
 			a.tag(m, name)
 		case "ReplicateKey":
-			if replica := m.family.members[r.Ask.ToRegion]; replica != nil {
+			if replica := m.family.members[r.Request.ToRegion]; replica != nil {
 				a.tag(replica, name)
 			}
 		}
@@ -87,12 +87,12 @@ func policyValue(recorded string) string {
 // own key, so that of another part may be the same unless its permissions differ.
 func (a *analysis) isPolicyOf(r *request) *predicate {
 	isHash := func(policy string) bool { return !strings.HasPrefix(policy, history.DefaultPolicy("")) }
-	p := is(r.Answer.Policy)
+	p := is(r.Response.Policy)
 	if r.File != "" && isHash(p.value) {
 		p.mayEqual = func(other string) bool {
 			file, ok := a.policyFiles[other]
 			ofOtherPart := ok && isHash(other) && file != r.File
-			return ofOtherPart && reflect.DeepEqual(a.permissions[other], r.Answer.Permissions)
+			return ofOtherPart && reflect.DeepEqual(a.permissions[other], r.Response.Permissions)
 		}
 	}
 	return p
@@ -116,7 +116,7 @@ func (m *member) addFirstPolicies() {
 		return
 	}
 	for _, creation := range m.creations {
-		first := cmp.Or(creation.req.Ask.Policy, history.DefaultPolicy(m.family.owner))
+		first := cmp.Or(creation.req.Request.Policy, history.DefaultPolicy(m.family.owner))
 		m.policy.add(creation.ofRegister(policyValue(first)))
 	}
 }
@@ -174,7 +174,7 @@ func (a *analysis) grant(m *member, id string) *object {
 	// With a grant name it may have done so even then, because repeating it yields the same ID.
 	idWasReturned := a.grantKeys[id] != nil
 	for _, r := range m.uncertainGrants {
-		mayBeNamed := r.Ask.GrantName != "" || !a.detailed // only a detailed history records names
+		mayBeNamed := r.Request.GrantName != "" || !a.detailed // only a detailed history records names
 		if !idWasReturned || mayBeNamed {
 			o.add(stepOf(r).writing(present))
 		}
@@ -186,9 +186,9 @@ func (a *analysis) grant(m *member, id string) *object {
 // as a register that is either present or unset.
 func (a *analysis) addGrantSteps(r *request) {
 	m, s := r.key, stepOf(r)
-	id := r.Ask.Grant
-	if created := a.grantTokens[r.Ask.Token]; created != nil { // r names the grant by a token
-		id = created.Answer.Grant
+	id := r.Request.Grant
+	if created := a.grantTokens[r.Request.Token]; created != nil { // r names the grant by a token
+		id = created.Response.Grant
 	}
 	removes := r.Operation == "RevokeGrant" || r.Operation == "RetireGrant"
 	switch {
@@ -206,8 +206,8 @@ func (a *analysis) addGrantSteps(r *request) {
 	case removes && r.Code == kmsapi.NotFoundException: // the grant is absent, perhaps with its key
 		// The error proves that only if the server understood the request's names as the checker does.
 		// RetireGrant needs a grant token or the key's ARN, and does not accept a bare key ID.
-		sentARN := r.Ask.SentID != ""
-		isBareID := r.Operation == "RetireGrant" && r.Ask.Token == "" && !sentARN
+		sentARN := r.Request.SentID != ""
+		isBareID := r.Operation == "RetireGrant" && r.Request.Token == "" && !sentARN
 		serverFoundSameKey := a.namesAreExact(m) && !a.mayRejectName(r)
 		if serverFoundSameKey && !isBareID {
 			a.grant(m, id).add(s.reading(is(unset)))
@@ -215,12 +215,12 @@ func (a *analysis) addGrantSteps(r *request) {
 	case !r.ok():
 		// Other errors show nothing. A CreateGrant without a response has no grant ID, so a.grant adds it as a
 		// possible write to each grant that it may have created.
-	case r.Operation == "CreateGrant" && r.Answer.Grant != "":
-		o := a.grant(m, r.Answer.Grant)
+	case r.Operation == "CreateGrant" && r.Response.Grant != "":
+		o := a.grant(m, r.Response.Grant)
 		o.add(s.writing(present))
 		// Lists that are filtered by either principal must show the grant too.
-		a.grantsTo(m, r.Ask.Grantee).include(r.Answer.Grant, o)
-		a.retirableBy(r.Region, r.Ask.Retiring).include(r.Answer.Grant, o)
+		a.grantsTo(m, r.Request.Grantee).include(r.Response.Grant, o)
+		a.retirableBy(r.Region, r.Request.Retiring).include(r.Response.Grant, o)
 	case r.Operation == "ListGrants":
 		a.addGrantList(r)
 	}
@@ -228,28 +228,28 @@ func (a *analysis) addGrantSteps(r *request) {
 
 func (a *analysis) addGrantList(r *request) {
 	m, s := r.key, stepOf(r)
-	for _, id := range r.Answer.Grants {
+	for _, id := range r.Response.Grants {
 		a.grant(m, id).add(s.reading(is(present)))
 	}
 	switch {
-	case r.Ask.Grant == "" && a.listsAllGrantsOf(r.Ask.Grantee):
-		a.addList(a.grantsTo(m, r.Ask.Grantee), r, r.Answer.Grants)
-	case r.Ask.Filtered || a.anyClient: // earlier releases did not record the filter
-	case r.Ask.Grant == "":
-		a.addList(a.grantsOf(m), r, r.Answer.Grants)
-	case !r.laterPage && !slices.Contains(r.Answer.Grants, r.Ask.Grant):
-		a.grant(m, r.Ask.Grant).add(s.reading(is(unset)))
+	case r.Request.Grant == "" && a.listsAllGrantsOf(r.Request.Grantee):
+		a.addList(a.grantsTo(m, r.Request.Grantee), r, r.Response.Grants)
+	case r.Request.Filtered || a.anyClient: // earlier releases did not record the filter
+	case r.Request.Grant == "":
+		a.addList(a.grantsOf(m), r, r.Response.Grants)
+	case !r.laterPage && !slices.Contains(r.Response.Grants, r.Request.Grant):
+		a.grant(m, r.Request.Grant).add(s.reading(is(unset)))
 	}
 }
 
 func (a *analysis) addRetirableList(r *request) {
-	for _, id := range r.Answer.Grants {
+	for _, id := range r.Response.Grants {
 		if m := a.grantKeys[id]; m != nil && m.region == r.Region {
 			a.grant(m, id).add(stepOf(r).reading(is(present)))
 		}
 	}
-	if a.listsAllGrantsOf(r.Ask.Retiring) {
-		a.addList(a.retirableBy(r.Region, r.Ask.Retiring), r, r.Answer.Grants)
+	if a.listsAllGrantsOf(r.Request.Retiring) {
+		a.addList(a.retirableBy(r.Region, r.Request.Retiring), r, r.Response.Grants)
 	}
 }
 

@@ -66,7 +66,7 @@ func (p regionalProperty) get(s server, region, key string) {
 // repeatFirstRead makes the last request show the property as its first read did.
 func (p regionalProperty) repeatFirstRead(h *history.History) {
 	first := slices.IndexFunc(h.Entries, func(e history.Entry) bool { return e.Operation == p.read })
-	p.copyTo(&h.Entries[len(h.Entries)-1].Answer, h.Entries[first].Answer)
+	p.copyTo(&h.Entries[len(h.Entries)-1].Response, h.Entries[first].Response)
 }
 
 func (s server) createReplicated() (key string) {
@@ -142,7 +142,7 @@ func TestRegionalPropertiesStayInTheirRegion(t *testing.T) {
 
 // Without a response to ReplicateKey, only a read of the missing key shows when the old replica ended.
 func TestGrantsAndAliasesEndWithTheirKey(t *testing.T) {
-	loseResponse := editAt(2, func(e *history.Entry) { e.Outcome, e.Answer = history.Unknown, history.Response{} })
+	loseResponse := editAt(2, func(e *history.Entry) { e.Outcome, e.Response = history.Unknown, history.Response{} })
 	cases := map[string]editedCase{}
 	for _, p := range regionalProperties[:2] {
 		use := func(s server) {

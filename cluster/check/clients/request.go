@@ -52,16 +52,16 @@ func (r *request) ok() bool           { return r.Outcome == history.OK }
 func (r *request) account() string    { return cmp.Or(r.Account, history.DefaultAccount) }
 
 // keyName returns the key ID as r named it, or "".
-func (r *request) keyName() string { return cmp.Or(r.Ask.Key, r.Ask.Target) }
+func (r *request) keyName() string { return cmp.Or(r.Request.Key, r.Request.Target) }
 
 // showsKey reports whether the response has the ID of the key that r is about.
 func (r *request) showsKey() bool {
-	return r.ok() && r.Answer.Key != "" && r.Operation != "ReplicateKey"
+	return r.ok() && r.Response.Key != "" && r.Operation != "ReplicateKey"
 }
 
 // mayWrite reports whether r is a write that may have taken effect.
 func (r *request) mayWrite() bool {
-	return r.mutating && r.Outcome != history.Rejected && !r.Ask.DryRun
+	return r.mutating && r.Outcome != history.Rejected && !r.Request.DryRun
 }
 
 // skip notes why the response tells the checkers nothing. The first reason counts.
@@ -83,7 +83,7 @@ func (r *request) uncertain() *request {
 	e := *r.Entry
 	e.Outcome = history.Unknown
 	e.Code = ""
-	e.Answer = history.Response{}
+	e.Response = history.Response{}
 	return &request{Entry: &e, op: r.op, mutating: true, level: r.level, freshFrom: r.freshFrom, synthetic: true}
 }
 
@@ -95,14 +95,14 @@ func requestsOf(h *history.History, c *conditions) []*request {
 	}
 	leadsToStart := map[string]bool{} // the pagination markers of injected empty pages
 	for i := range h.Injected {
-		if e := &h.Injected[i]; e.Injected == "short-page" && e.Answer.Next != "" {
-			leadsToStart[e.Answer.Next] = true
+		if e := &h.Injected[i]; e.Injected == "short-page" && e.Response.Next != "" {
+			leadsToStart[e.Response.Next] = true
 		}
 	}
 	requests := make([]*request, 0, len(h.Entries))
 	for i := range h.Entries {
 		r := newRequest(&h.Entries[i], assumed)
-		r.laterPage = r.laterPage && !leadsToStart[r.Ask.Marker]
+		r.laterPage = r.laterPage && !leadsToStart[r.Request.Marker]
 		requests = append(requests, r)
 	}
 	for i := range h.Injected {
@@ -122,7 +122,7 @@ func newRequest(e *history.Entry, assumedLevel string) *request {
 	r.op = operationNamed(e.Operation)
 	op, known := kmsapi.Lookup(e.Operation)
 	r.mutating = known && op.Mutating()
-	r.laterPage = e.Ask.Page
+	r.laterPage = e.Request.Page
 	name, parameter, _ := strings.Cut(r.level, "=")
 	switch {
 	case e.Injected == history.StaleRead:
@@ -315,7 +315,7 @@ func (a *analysis) mergeAttempts(group []*request, replaced map[*request]*reques
 		r.retryOf = applied
 		a.retries = append(a.retries, r)
 		r.checked = true
-		sameResult := r.Answer.Key == applied.Answer.Key && r.Answer.Grant == applied.Answer.Grant
+		sameResult := r.Response.Key == applied.Response.Key && r.Response.Grant == applied.Response.Grant
 		if r.ok() && !sameResult {
 			a.report(linearizable, "a retried write must be applied once, but two attempts of one "+
 				r.Operation+" returned different results", applied, r)
@@ -326,10 +326,10 @@ func (a *analysis) mergeAttempts(group []*request, replaced map[*request]*reques
 // scope returns the account in which the request's identifier is looked up. ok is false if no key or
 // alias of the request's Region can have that identifier.
 func (r *request) scope() (account string, ok bool) {
-	if r.Ask.SentID == "" {
+	if r.Request.SentID == "" {
 		return r.account(), true
 	}
-	parts := strings.SplitN(r.Ask.SentID, ":", 6)
+	parts := strings.SplitN(r.Request.SentID, ":", 6)
 	if len(parts) < 6 {
 		return "", false
 	}

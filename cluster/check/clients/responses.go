@@ -38,23 +38,23 @@ func (a *analysis) mayBeInjected(r *request) bool {
 
 // wrongKey checks that a response is about the key that its request names.
 func wrongKey(r *request) string {
-	named, shown := r.keyName(), r.Answer.Key
+	named, shown := r.keyName(), r.Response.Key
 	switch {
-	case r.op.names == byID && r.Ask.Alias != "" && !r.op.changes(aliases):
+	case r.op.names == byID && r.Request.Alias != "" && !r.op.changes(aliases):
 		return "succeeded, although it does not accept an alias in place of a key"
 	case r.op.names == noKey || named == "":
 		return ""
 	case shown != "" && !mayName(named, shown):
 		return fmt.Sprintf("of key %s returned key %s", named, shown)
 	}
-	for _, alias := range sortedKeys(r.Answer.Aliases) {
-		if target := r.Answer.Aliases[alias]; !mayName(named, target) {
+	for _, alias := range sortedKeys(r.Response.Aliases) {
+		if target := r.Response.Aliases[alias]; !mayName(named, target) {
 			return fmt.Sprintf("of key %s returned %s, which names key %s", named, alias, target)
 		}
 	}
-	for _, id := range r.Answer.Grants {
-		if r.Ask.Grant != "" && id != r.Ask.Grant {
-			return fmt.Sprintf("of grant %s returned grant %s", r.Ask.Grant, id)
+	for _, id := range r.Response.Grants {
+		if r.Request.Grant != "" && id != r.Request.Grant {
+			return fmt.Sprintf("of grant %s returned grant %s", r.Request.Grant, id)
 		}
 	}
 	return ""
@@ -67,7 +67,7 @@ func mayName(name, id string) bool {
 
 // wrongState checks that the key state in a response fits the operation and the rest of the response.
 func (a *analysis) wrongState(r *request) string {
-	name := r.Answer.State
+	name := r.Response.State
 	shown := statesNamed(name)
 	possible := existing
 	if r.op.leaves != 0 {
@@ -77,7 +77,7 @@ func (a *analysis) wrongState(r *request) string {
 		possible &^= creating | updating | awaitingReplicas
 	}
 	showsKind := a.detailed && r.op.shows(keyKind)
-	if showsKind && r.Answer.Origin != external {
+	if showsKind && r.Response.Origin != external {
 		possible &^= pendingImport
 	} else if showsKind && r.op.effect == create {
 		possible = pendingImport
@@ -90,7 +90,7 @@ func (a *analysis) wrongState(r *request) string {
 		return fmt.Sprintf("returned the key state %s, but it leaves this key %v", name, possible)
 	case shown&possible == 0:
 		return fmt.Sprintf("returned the key state %s, which this kind of key cannot have", name)
-	case name == unavailable && showsKind && new(kindOf(&r.Answer)).isInKMS():
+	case name == unavailable && showsKind && new(kindOf(&r.Response)).isInKMS():
 		return "returned the key state Unavailable, which only a key in a custom key store can have"
 	case shown == awaitingReplicas && !a.mayHaveReplicas(r):
 		return "returned the key state PendingReplicaDeletion, which only a primary key with replicas can have"
@@ -104,7 +104,7 @@ func (a *analysis) mayHaveReplicas(r *request) bool {
 		return true
 	}
 	f := r.key.family
-	isReplica := r.Answer.Primary != "" && r.Answer.Primary != r.Region
+	isReplica := r.Response.Primary != "" && r.Response.Primary != r.Region
 	return !isReplica && (r.End >= min(f.knownUntil, f.firstReplica()) || f.mayPrecedeStart(r))
 }
 
@@ -112,27 +112,27 @@ func (a *analysis) mayHaveReplicas(r *request) bool {
 func (a *analysis) wrongEcho(r *request) string {
 	createsKey := r.op.effect == create || r.Operation == "ReplicateKey"
 	// Another AWS service stands in for a Decrypt with a dry run, which then succeeds without a plaintext.
-	standsIn := r.Operation == "Decrypt" && r.Answer.Plain == ""
+	standsIn := r.Operation == "Decrypt" && r.Response.Plain == ""
 	switch {
 	case !a.detailed:
-	case r.Ask.DryRun && !standsIn:
+	case r.Request.DryRun && !standsIn:
 		return "succeeded, although DryRun was set"
-	case r.op.shows(keyID) && r.Answer.Key == "":
+	case r.op.shows(keyID) && r.Response.Key == "":
 		return "returned no key ID"
-	case createsKey && r.Answer.Description != r.Ask.Description:
-		return fmt.Sprintf("returned the description %q instead of %q", r.Answer.Description, r.Ask.Description)
-	case r.op.effect == create && r.Answer.MultiRegion != r.Ask.MultiRegion:
-		return fmt.Sprintf("with MultiRegion=%t returned MultiRegion=%t", r.Ask.MultiRegion, r.Answer.MultiRegion)
+	case createsKey && r.Response.Description != r.Request.Description:
+		return fmt.Sprintf("returned the description %q instead of %q", r.Response.Description, r.Request.Description)
+	case r.op.effect == create && r.Response.MultiRegion != r.Request.MultiRegion:
+		return fmt.Sprintf("with MultiRegion=%t returned MultiRegion=%t", r.Request.MultiRegion, r.Response.MultiRegion)
 	case r.op.effect == create && a.identifiesWrites &&
-		(r.Answer.Spec != r.Ask.Spec || r.Answer.Usage != r.Ask.Usage):
+		(r.Response.Spec != r.Request.Spec || r.Response.Usage != r.Request.Usage):
 		return fmt.Sprintf("of a %s key for %s returned %v",
-			cmp.Or(r.Ask.Spec, "SYMMETRIC_DEFAULT"), cmp.Or(r.Ask.Usage, encryption), new(kindOf(&r.Answer)))
-	case r.op.effect == create && r.Answer.MultiRegion && r.Answer.Primary != r.Region:
-		return fmt.Sprintf("in %s returned a key whose primary is in %s", r.Region, r.Answer.Primary)
-	case r.Operation == "ReplicateKey" && !slices.Contains(r.Answer.Replicas, r.Ask.ToRegion):
-		return "returned no replica in " + r.Ask.ToRegion
-	case r.op.changes(importedMaterials) && r.Ask.Material != "" && r.Answer.Material != r.Ask.Material:
-		return fmt.Sprintf("of material %.12s returned material %.12s", r.Ask.Material, r.Answer.Material)
+			cmp.Or(r.Request.Spec, "SYMMETRIC_DEFAULT"), cmp.Or(r.Request.Usage, encryption), new(kindOf(&r.Response)))
+	case r.op.effect == create && r.Response.MultiRegion && r.Response.Primary != r.Region:
+		return fmt.Sprintf("in %s returned a key whose primary is in %s", r.Region, r.Response.Primary)
+	case r.Operation == "ReplicateKey" && !slices.Contains(r.Response.Replicas, r.Request.ToRegion):
+		return "returned no replica in " + r.Request.ToRegion
+	case r.op.changes(importedMaterials) && r.Request.Material != "" && r.Response.Material != r.Request.Material:
+		return fmt.Sprintf("of material %.12s returned material %.12s", r.Request.Material, r.Response.Material)
 	}
 	return ""
 }
@@ -152,8 +152,8 @@ func (a *analysis) wrongKind(r *request) string {
 	case k == nil:
 	case !k.hasUsage(r.op) || !k.supports(r.op):
 		return fmt.Sprintf("succeeded, although %s is %v", r.key, k)
-	case r.op.shows(keyKind) && kindOf(&r.Answer) != *k:
-		return fmt.Sprintf("showed %s to be %v, but it is %v", r.key, new(kindOf(&r.Answer)), k)
+	case r.op.shows(keyKind) && kindOf(&r.Response) != *k:
+		return fmt.Sprintf("showed %s to be %v, but it is %v", r.key, new(kindOf(&r.Response)), k)
 	}
 	return ""
 }
@@ -169,8 +169,8 @@ func (a *analysis) wrongMaterial(r *request) string {
 		return (x.id == material || x.id == unseenMaterial) && x.permanent <= r.End
 	}
 	switch {
-	case r.op.effect == importMaterial && !r.Ask.NewMaterial && !f.mayReimport(r):
-		return fmt.Sprintf("accepted material %.12s, which had not been added to %s", r.Answer.Material, r.key)
+	case r.op.effect == importMaterial && !r.Request.NewMaterial && !f.mayReimport(r):
+		return fmt.Sprintf("accepted material %.12s, which had not been added to %s", r.Response.Material, r.key)
 	case r.op.changes(currentMaterial) && !f.mayNeedSeveral(r.End):
 		return fmt.Sprintf("succeeded, although no new material had been imported into %s", r.key)
 	case material != "" && !slices.ContainsFunc(f.imports, mayBeCurrent):
@@ -191,7 +191,7 @@ func (a *analysis) wrongError(r *request) string {
 	case isStateError && mayBeSuspended:
 	case !r.mayFailWith():
 		return fmt.Sprintf("failed with %s, which AWS declares neither for it nor for all operations", r.Code)
-	case r.Code == kmsapi.DryRunOperationException && !r.Ask.DryRun && a.detailed:
+	case r.Code == kmsapi.DryRunOperationException && !r.Request.DryRun && a.detailed:
 		return "failed with DryRunOperationException, although DryRun was not set"
 	case isStateError && r.op.accepted() == existing:
 		return "failed with KMSInvalidStateException, although every key state allows it"
@@ -209,7 +209,7 @@ func (a *analysis) wrongKindError(r *request) string {
 	switch r.Code {
 	case kmsapi.InvalidKeyUsageException:
 		applies = k != nil && k.hasUsage(r.op)
-		hasOtherCause = k != nil && (!k.isSymmetric() || r.Ask.Algorithm != "") // the algorithm may not fit
+		hasOtherCause = k != nil && (!k.isSymmetric() || r.Request.Algorithm != "") // the algorithm may not fit
 	case kmsapi.UnsupportedOperationException:
 		applies = k != nil && k.supports(r.op)
 		hasOtherCause = r.op.supports == nil

@@ -23,11 +23,13 @@ type rotationSchedule struct {
 }
 
 // rotationPeriod returns the period that EnableKeyRotation r gives a key whose rotation is off.
-func rotationPeriod(r *request) time.Duration { return days(cmp.Or(r.Ask.Days, defaultRotationDays)) }
+func rotationPeriod(r *request) time.Duration {
+	return days(cmp.Or(r.Request.Days, defaultRotationDays))
+}
 
 // keeps reports whether write r leaves a schedule with the given period as it is.
 func (r *request) keeps(period time.Duration) bool {
-	return r.Operation == "EnableKeyRotation" && (r.Ask.Days == 0 || rotationPeriod(r) == period)
+	return r.Operation == "EnableKeyRotation" && (r.Request.Days == 0 || rotationPeriod(r) == period)
 }
 
 // findRotationSchedules sets f.schedules.
@@ -58,7 +60,7 @@ func (f *family) findRotationSchedules() {
 		}
 		s := rotationSchedule{enable: r, period: rotationPeriod(r), longest: rotationPeriod(r), certainUntil: always}
 		s.mayLast = interval{r.Start, replacedBy(later, r.lastEffect(), s.period)}
-		if r.Ask.Days == 0 {
+		if r.Request.Days == 0 {
 			s.longest = max(s.period, longestSoFar)
 		}
 		longestSoFar = max(longestSoFar, s.period)
@@ -68,7 +70,7 @@ func (f *family) findRotationSchedules() {
 				s.certainUntil = later[next].Start
 			}
 		}
-		if alone && r.Ask.Days != 0 {
+		if alone && r.Request.Days != 0 {
 			inForce = &s
 		}
 		f.schedules = append(f.schedules, s)

@@ -64,12 +64,12 @@ func (f *family) provesPrimary(r *request) bool {
 	if r.op.primaryOnly {
 		return r.ok()
 	}
-	return r.Answer.Primary == r.Region && !f.mayBeHandingOff(r)
+	return r.Response.Primary == r.Region && !f.mayBeHandingOff(r)
 }
 
 // mayBeHandingOff reports whether r may show the roles of an unfinished handoff.
 func (f *family) mayBeHandingOff(r *request) bool {
-	return r.Answer.State == "Updating" || (f.mayImport && r.Answer.State == "PendingImport")
+	return r.Response.State == "Updating" || (f.mayImport && r.Response.State == "PendingImport")
 }
 
 // atPrimary reports whether r was served by the acting primary.
@@ -124,10 +124,10 @@ func (a *analysis) addPrimarySteps(f *family) {
 			f.primary.add(stepOf(r).writing(r.Region))
 		case f.provesPrimary(r):
 			f.primary.add(f.readStep(r, servedByPrimary).reading(is(r.Region)))
-		case r.Answer.Primary != "":
+		case r.Response.Primary != "":
 			s := f.readStep(r, mayBeByReplica)
 			s.monotonicInRegion = s.monotonicInRegion && !f.mayBeHandingOff(r)
-			f.primary.add(s.reading(is(r.Answer.Primary)))
+			f.primary.add(s.reading(is(r.Response.Primary)))
 		}
 	}
 	if f.origin() == nil {
@@ -204,7 +204,7 @@ func (a *analysis) addHandoffs(f *family) {
 	requests := slices.Clone(f.writes["UpdatePrimaryRegion"])
 	slices.SortStableFunc(requests, byStart)
 	for i, r := range requests {
-		oldPrimary, target := r.key, r.Ask.ToRegion
+		oldPrimary, target := r.key, r.Request.ToRegion
 		if target == "" {
 			continue
 		}
@@ -289,10 +289,10 @@ func (f *family) mayJoinUnseen(r *request) bool {
 	if !f.unseenHandoffs(r.End) {
 		return false
 	}
-	hasGaps := len(f.gaps)+len(r.key.gaps)+len(f.members[r.Ask.ToRegion].gaps) > 0
+	hasGaps := len(f.gaps)+len(r.key.gaps)+len(f.members[r.Request.ToRegion].gaps) > 0
 	showsIdlePrimary := func(read *request) bool {
 		isEarlier := read.key == r.key && read.strong() && read.End < r.Start
-		return isEarlier && read.Answer.Primary == r.Region && read.Answer.State == "Enabled"
+		return isEarlier && read.Response.Primary == r.Region && read.Response.State == "Enabled"
 	}
 	return hasGaps || f.mayImport || !slices.ContainsFunc(f.requests, showsIdlePrimary)
 }
@@ -317,7 +317,7 @@ func (f *family) handoffEnd(r *request, notUpdating witnessList) int64 {
 // mayAbort reports whether the handoff that r began can have been aborted during v.
 func (a *analysis) mayAbort(f *family, r *request, v interval) bool {
 	const handoffTimeout = 29 * time.Second
-	target := f.members[r.Ask.ToRegion]
+	target := f.members[r.Request.ToRegion]
 	if v.end == never || time.Duration(v.end-v.start) > handoffTimeout || a.mayJump(v) {
 		return true
 	}
@@ -352,7 +352,7 @@ func (a *analysis) addMemberSteps(f *family) {
 		case r.Operation == "CreateKey":
 			added = r.Region
 		case r.Operation == "ReplicateKey" && r.mayWrite():
-			added = r.Ask.ToRegion
+			added = r.Request.ToRegion
 		case r.Operation == "ReplicateKey" && r.Code == kmsapi.AlreadyExistsException:
 			a.checkReplicaExisted(f, r)
 		case a.isMissingAfterQuiet(f, r):
@@ -365,7 +365,7 @@ func (a *analysis) addMemberSteps(f *family) {
 		if listed[added] != nil {
 			listed[added].add(stepOf(r).writing(present))
 		}
-		if !r.ok() || r.Answer.Primary == "" { // the response has no MultiRegionConfiguration
+		if !r.ok() || r.Response.Primary == "" { // the response has no MultiRegionConfiguration
 			continue
 		}
 		atPrimary := f.provesPrimary(r) // a replica's list may lag
@@ -384,19 +384,19 @@ func (a *analysis) addMemberSteps(f *family) {
 
 // checkReplicaExisted checks that some request may have created the replica which made ReplicateKey r fail.
 func (a *analysis) checkReplicaExisted(f *family, r *request) {
-	if !a.extended || f.creation == nil || r.End >= min(f.knownUntil, f.guaranteedUntil) || f.creation.Ask.Chosen {
+	if !a.extended || f.creation == nil || r.End >= min(f.knownUntil, f.guaranteedUntil) || f.creation.Request.Chosen {
 		return
 	}
-	target := f.members[r.Ask.ToRegion]
+	target := f.members[r.Request.ToRegion]
 	if target == nil || (target != f.creation.key && firstStart(target.replications()) > r.End) {
 		const text = "ReplicateKey failed with AlreadyExistsException, but no request had created key %s in %s"
-		a.report(replicated, fmt.Sprintf(text, f.id, r.Ask.ToRegion), f.creation, r)
+		a.report(replicated, fmt.Sprintf(text, f.id, r.Request.ToRegion), f.creation, r)
 	}
 }
 
 // lists reports whether a response names region as the key's primary or as a replica.
 func lists(r *request, region string) bool {
-	return r.Answer.Primary == region || slices.Contains(r.Answer.Replicas, region)
+	return r.Response.Primary == region || slices.Contains(r.Response.Replicas, region)
 }
 
 // isMissingAfterQuiet reports whether r shows that its Region lacks the key although no replica can
@@ -423,7 +423,7 @@ const (
 // modeled as two registers: f.rotation (on or off) and f.period. A history from an earlier release is not
 // detailed enough to have them.
 func (a *analysis) addRotationSteps(f *family, r *request) {
-	status := r.Answer.Rotation // set by GetKeyRotationStatus
+	status := r.Response.Rotation // set by GetKeyRotationStatus
 	if !a.detailed || (status == nil && !r.op.changes(rotationSettings)) {
 		return
 	}
@@ -434,13 +434,13 @@ func (a *analysis) addRotationSteps(f *family, r *request) {
 	switch {
 	case r.Operation == "DisableKeyRotation":
 		f.rotation.add(s.writing(rotationOff))
-	case r.Operation == "EnableKeyRotation" && r.Ask.Days == 0:
+	case r.Operation == "EnableKeyRotation" && r.Request.Days == 0:
 		f.rotation.add(s.writing(rotationOn))
 		// The default applies only if the key has no period yet, so this write may or may not happen.
 		f.period.add(s.writing(showDays(defaultRotationDays)).asOptional())
 	case r.Operation == "EnableKeyRotation":
 		f.rotation.add(s.writing(rotationOn))
-		f.period.add(s.writing(showDays(r.Ask.Days)))
+		f.period.add(s.writing(showDays(r.Request.Days)))
 	case status.Enabled:
 		s = f.readStep(r, f.atPrimary(r)) // may be stale unless the primary served it
 		f.rotation.add(s.reading(is(rotationOn)))
@@ -453,7 +453,7 @@ func (a *analysis) addRotationSteps(f *family, r *request) {
 // showsRotation reports whether r shows the key's rotation setting. A key that is pending deletion
 // shows rotation as off, and so does an AWS managed key for its first day.
 func showsRotation(r *request) bool {
-	status, f := r.Answer.Rotation, r.key.family
+	status, f := r.Response.Rotation, r.key.family
 	if status == nil || status.Enabled {
 		return status != nil
 	}

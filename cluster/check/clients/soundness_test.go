@@ -55,7 +55,7 @@ func (o setup) start(t *testing.T) server {
 		}
 	}
 	if o.persistent {
-		options.Folder = t.TempDir()
+		options.DataDir = t.TempDir()
 	}
 	flags := append([]string{"--allow-stale-reads", "--regions", strings.Join(o.regions, ",")}, o.flags...)
 	if o.lag != "" {

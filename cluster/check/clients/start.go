@@ -49,7 +49,7 @@ func (a *analysis) findStart(f *family) bool {
 
 	for region, r := range reads {
 		r.key.start = r
-		if !f.multi || r.Answer.Primary == region {
+		if !f.multi || r.Response.Primary == region {
 			f.start = r
 		}
 	}
@@ -83,17 +83,17 @@ func (a *analysis) whyStartIsUnknown(f *family, reads map[string]*request) strin
 		switch {
 		case r.details().Changing:
 			return inProgress
-		case r.stored.Answer.More:
+		case r.stored.Response.More:
 			return "it has too many grants or rotations"
 		case !f.multi:
 			continue
 		}
-		for _, listed := range append([]string{r.Answer.Primary}, r.Answer.Replicas...) {
+		for _, listed := range append([]string{r.Response.Primary}, r.Response.Replicas...) {
 			other := reads[listed]
 			if other == nil {
 				return "it was not read in " + listed
 			}
-			if other.details().Version != r.details().Version || other.Answer.Primary != r.Answer.Primary {
+			if other.details().Version != r.details().Version || other.Response.Primary != r.Response.Primary {
 				return inProgress
 			}
 		}
@@ -120,7 +120,7 @@ func (f *family) mayPrecedeStart(r *request) bool {
 
 // firstReplica returns from when a key with an origin may have a replica.
 func (f *family) firstReplica() int64 {
-	if f.start != nil && len(f.start.Answer.Replicas) > 0 {
+	if f.start != nil && len(f.start.Response.Replicas) > 0 {
 		return always
 	}
 	return firstStart(f.writes["ReplicateKey"])
@@ -147,7 +147,7 @@ func (f *family) earlierRotations() int {
 	if f.start == nil {
 		return 0
 	}
-	return len(f.start.stored.Answer.Rotations)
+	return len(f.start.stored.Response.Rotations)
 }
 
 // startsDeleting reports whether the key's deletion is scheduled in its starting state.
@@ -161,9 +161,9 @@ func (m *member) startingGrants() []*request {
 	var reads []*request
 	for _, grant := range m.start.details().Grants {
 		r := storedRead(m.start.stored, "ListGrants", history.Response{Grant: grant.ID})
-		r.Ask.Grantee = grant.Grantee
-		r.Ask.Operations = grant.Operations
-		r.Ask.Constrained = grant.Constrained
+		r.Request.Grantee = grant.Grantee
+		r.Request.Operations = grant.Operations
+		r.Request.Constrained = grant.Constrained
 		reads = append(reads, r)
 	}
 	return reads
@@ -174,7 +174,7 @@ func (m *member) startingGrants() []*request {
 func (a *analysis) deadlineOn(date int64, cause, from *request) *deadline {
 	const rounding = 2 * time.Second // both dates are in whole seconds
 	const longest = int64(100 * 365 * day / time.Second)
-	now := from.Answer.Created
+	now := from.Response.Created
 	if d := from.details(); d != nil {
 		now = d.Time
 	}

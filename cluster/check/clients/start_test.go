@@ -184,13 +184,13 @@ func TestStoredStateRevealsViolations(t *testing.T) {
 	}{
 		"the first read is wrong": {"DisableKey", func(s server, x subject) {
 			s.ok(east, "DescribeKey", x.write)
-		}, editLast(func(e *history.Entry) { e.Answer.State = "Disabled" })},
+		}, editLast(func(e *history.Entry) { e.Response.State = "Disabled" })},
 		"an alias disappears": {"DeleteAlias", func(s server, x subject) {
 			s.ok(east, "DescribeKey", input{"KeyId": x.alias})
 		}, failLast(kmsapi.NotFoundException)},
 		"a list omits a key": {"DisableKey", func(s server, _ subject) {
 			s.ok(east, "ListKeys", input{})
-		}, editLast(func(e *history.Entry) { e.Answer.Keys = nil })},
+		}, editLast(func(e *history.Entry) { e.Response.Keys = nil })},
 		"a key is deleted early": {"CancelKeyDeletion", func(s server, x subject) {
 			s.advance(29 * day)
 			s.advance(3 * day)
@@ -320,7 +320,7 @@ func TestDoubtfulStartingStateIsNotTrusted(t *testing.T) {
 	for want, edit := range map[string]func(*history.History){
 		"a write was in flight":      func(h *history.History) { h.Entries[0].Start = 0 },
 		"a rotation was in progress": func(h *history.History) { h.Stored[0].Details.Changing = true },
-		"too many grants":            func(h *history.History) { h.Stored[0].Answer.More = true },
+		"too many grants":            func(h *history.History) { h.Stored[0].Response.More = true },
 		"an earlier restore": func(h *history.History) {
 			h.Marks = append(h.Marks, history.Mark{Text: "restore", Kind: history.KindRestore, Place: west})
 		},
@@ -346,7 +346,7 @@ func TestStartingStateKeepsTheNewestKeys(t *testing.T) {
 		h, err := recording.Load(file)
 		kmstest.OK(s.t, err)
 		wantSummary(s.t, h, fmt.Sprintf("the oldest %d of 20 keys in us-east-1", 20-len(h.Stored)))
-		if got := h.Stored[0].Answer.Key; got != newest {
+		if got := h.Stored[0].Response.Key; got != newest {
 			s.t.Errorf("the first starting state is that of key %s, want the newest, %s", got, newest)
 		}
 	})

@@ -24,7 +24,7 @@ func withStoredReads(h *history.History, requests []*request, started int64) []*
 	all := withoutEarly(h, requests, started)
 	used := usedKeys(h, requests)
 	for i := range h.Stored {
-		if state := &h.Stored[i]; used[state.Answer.Key] {
+		if state := &h.Stored[i]; used[state.Response.Key] {
 			all = append(all, readsOf(state)...)
 		}
 	}
@@ -69,11 +69,11 @@ func usedKeys(h *history.History, requests []*request) map[string]bool {
 	named := map[string]bool{} // key IDs and alias names
 	listed := map[scope]bool{}
 	for _, r := range requests {
-		source, _ := arn.ParseKey(r.Answer.Source)
-		for _, name := range []string{r.keyName(), r.Ask.Alias, r.Answer.Key, source.ID} {
+		source, _ := arn.ParseKey(r.Response.Source)
+		for _, name := range []string{r.keyName(), r.Request.Alias, r.Response.Key, source.ID} {
 			named[name] = true
 		}
-		if r.op.shows(keyList|aliases) && r.Ask.Key == "" {
+		if r.op.shows(keyList|aliases) && r.Request.Key == "" {
 			listed[scope{r.Account, r.Region}] = true
 		}
 	}
@@ -85,9 +85,9 @@ func usedKeys(h *history.History, requests []*request) map[string]bool {
 	used := map[string]bool{}
 	for i := range h.Stored {
 		e := &h.Stored[i]
-		byAlias := slices.ContainsFunc(sortedKeys(e.Answer.Aliases), func(name string) bool { return named[name] })
-		if byAlias || named[e.Answer.Key] || listed[scope{e.Account, e.Region}] {
-			used[e.Answer.Key] = true
+		byAlias := slices.ContainsFunc(sortedKeys(e.Response.Aliases), func(name string) bool { return named[name] })
+		if byAlias || named[e.Response.Key] || listed[scope{e.Account, e.Region}] {
+			used[e.Response.Key] = true
 		}
 	}
 	return used
@@ -95,7 +95,7 @@ func usedKeys(h *history.History, requests []*request) map[string]bool {
 
 // readsOf returns a request for each operation whose response is part of a stored state.
 func readsOf(state *history.Entry) []*request {
-	all := &state.Answer
+	all := &state.Response
 	reads := []*request{
 		storedRead(state, "DescribeKey", history.Response{
 			Key:         all.Key,
@@ -125,8 +125,8 @@ func readsOf(state *history.Entry) []*request {
 func storedRead(state *history.Entry, operation string, response history.Response) *request {
 	e := *state
 	e.Operation = operation
-	e.Ask = history.Request{Key: state.Answer.Key}
-	e.Answer = response
+	e.Request = history.Request{Key: state.Response.Key}
+	e.Response = response
 	e.Details = nil
 	r := newRequest(&e, "")
 	r.stored = state
@@ -155,10 +155,10 @@ func (a *analysis) addDeletionDateSteps(m *member) {
 	}
 
 	for _, r := range m.writesIn("ScheduleKeyDeletion") {
-		if !r.ok() || r.Answer.Deletion == 0 { // a primary gets its date when its last replica is deleted
+		if !r.ok() || r.Response.Deletion == 0 { // a primary gets its date when its last replica is deleted
 			steps = append(steps, stepOf(r).writing(anyValue))
 		} else {
-			steps = append(steps, stepOf(r).writing(showSeconds(r.Answer.Deletion)))
+			steps = append(steps, stepOf(r).writing(showSeconds(r.Response.Deletion)))
 		}
 	}
 	o := a.newObject(object{name: m.String(), property: "the deletion date", initial: anyValue, gaps: m.gaps})
@@ -203,7 +203,7 @@ func (x *importedMaterial) validTo(d *deadline) int64 {
 		return 0
 	}
 	stored, _ := d.cause.storedMaterial(x.id)
-	return cmp.Or(d.cause.Ask.ValidTo, stored.ValidTo)
+	return cmp.Or(d.cause.Request.ValidTo, stored.ValidTo)
 }
 
 // storedMaterial returns an imported material in the stored state whose DescribeKey is r. r may be nil.

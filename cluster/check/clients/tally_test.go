@@ -23,7 +23,7 @@ func TestTallyNamesCommonestOperations(t *testing.T) {
 
 // sequential returns a history in which the entries follow the creation of key k, one at a time.
 func sequential(entries ...history.Entry) *history.History {
-	creation := history.Entry{Operation: "CreateKey", Answer: history.Response{Key: "k", State: "Enabled"}}
+	creation := history.Entry{Operation: "CreateKey", Response: history.Response{Key: "k", State: "Enabled"}}
 	h := &history.History{Header: history.Header{Detail: 3}, Entries: append([]history.Entry{creation}, entries...)}
 	for i := range h.Entries {
 		e := &h.Entries[i]
@@ -41,9 +41,9 @@ func sequential(entries ...history.Entry) *history.History {
 func TestViolationsAreCountedByOperation(t *testing.T) {
 	key := history.Request{Key: "k"}
 	use := func(operation string) history.Entry {
-		return history.Entry{Operation: operation, Ask: key, Answer: history.Response{Key: "k"}}
+		return history.Entry{Operation: operation, Request: key, Response: history.Response{Key: "k"}}
 	}
-	disable := history.Entry{Operation: "DisableKey", Ask: key}
+	disable := history.Entry{Operation: "DisableKey", Request: key}
 	h := sequential(disable, use("Encrypt"), disable, use("GenerateDataKey"), disable, use("Encrypt"))
 	got := Linearizable(h, Options{}).Violations
 	if diff := cmp.Diff(Tally{"Encrypt": 2, "GenerateDataKey": 1}, got); diff != "" {
@@ -55,12 +55,12 @@ func TestViolationsAreCountedByOperation(t *testing.T) {
 func TestWriteWithUnknownOutcomeIgnoresItsCode(t *testing.T) {
 	alias, target := history.Request{Alias: "alias/a"}, history.Request{Alias: "alias/a", Target: "k"}
 	late := func(operation, code string, params history.Request) history.Entry {
-		return history.Entry{Operation: operation, Ask: params, Outcome: history.Unknown, Code: code}
+		return history.Entry{Operation: operation, Request: params, Outcome: history.Unknown, Code: code}
 	}
-	create := history.Entry{Operation: "CreateAlias", Ask: target}
-	remove := history.Entry{Operation: "DeleteAlias", Ask: alias}
-	found := history.Entry{Operation: "DescribeKey", Ask: alias, Answer: history.Response{Key: "k", State: "Enabled"}}
-	missing := history.Entry{Operation: "DescribeKey", Ask: alias, Outcome: history.Rejected, Code: kmsapi.NotFoundException}
+	create := history.Entry{Operation: "CreateAlias", Request: target}
+	remove := history.Entry{Operation: "DeleteAlias", Request: alias}
+	found := history.Entry{Operation: "DescribeKey", Request: alias, Response: history.Response{Key: "k", State: "Enabled"}}
+	missing := history.Entry{Operation: "DescribeKey", Request: alias, Outcome: history.Rejected, Code: kmsapi.NotFoundException}
 	for name, h := range map[string]*history.History{
 		"DeleteAlias": sequential(late("DeleteAlias", kmsapi.NotFoundException, alias), create, missing),
 		"CreateAlias": sequential(create, late("CreateAlias", kmsapi.AlreadyExistsException, target), remove, found),

@@ -205,8 +205,8 @@ func (r *replay) noteAbortedHandoff(record *Record, t transition, ref keyengine.
 	}
 	target := memberID{ref, h.To}
 	var report family.Status // the target's latest
-	if i := slices.IndexFunc(t.before.View, func(s family.Status) bool { return s.From == h.To }); i >= 0 {
-		report = t.before.View[i]
+	if i := slices.IndexFunc(t.before.Statuses, func(s family.Status) bool { return s.From == h.To }); i >= 0 {
+		report = t.before.Statuses[i]
 	}
 	r.needsCause(record, "aborts a move", reason, target, func() bool {
 		declined := report.Refused == h.Attempt

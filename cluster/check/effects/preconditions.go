@@ -72,7 +72,7 @@ func (e *effect) checkImportedEverywhere(id family.MaterialID) error {
 		holds := func(s family.Status) bool {
 			return s.From == m.Region && s.Inc == m.Inc && slices.Contains(s.Held, id)
 		}
-		if m.Region != e.region && !m.Gone && !slices.ContainsFunc(e.before.View, holds) {
+		if m.Region != e.region && !m.Gone && !slices.ContainsFunc(e.before.Statuses, holds) {
 			return fmt.Errorf("the replica in %s had not reported the new material", m.Region)
 		}
 	}

@@ -38,7 +38,7 @@ func TestPreconditions(t *testing.T) {
 		return func(k *key) {
 			k.Shared.Origin = family.OriginExternal
 			k.Shared.Pending = pending
-			k.View = []family.Status{{From: west, Held: held}}
+			k.Statuses = []family.Status{{From: west, Held: held}}
 		}
 	}
 	addMaterial := func(k *key) {

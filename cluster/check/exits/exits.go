@@ -37,12 +37,12 @@ func CheckServices(dir layout.Dir, since time.Time) (crashes, panics []clients.V
 	supervisor, supervised := process.Supervisor(dir).Find()
 	checkLog := func(name, log string, alive bool) {
 		s := subject{name, "process"}
-		if !supervisor.Shared { // `meridian serve` still runs, and its log also has the output of the user's scripts
+		if !supervisor.WholeCluster { // the log of `meridian serve` also has the output of the user's scripts
 			crashes = append(crashes, s.crashVerdict(nodelog.FirstRuntimeCrashIn(log, alive, since)))
 		}
 		panics = append(panics, s.panicVerdict(nodelog.FirstPanicIn(log, since)))
 	}
-	if supervisor.Shared {
+	if supervisor.WholeCluster {
 		checkLog("the server", dir.SupervisorLog(), supervised)
 	} else {
 		checkLog("the gateway", dir.GatewayLog(), process.Gateway(dir).Alive())
@@ -93,7 +93,7 @@ func (s subject) panicVerdict(p *nodelog.Panic, err error) clients.Verdict {
 }
 
 func (s subject) newVerdict(err error) clients.Verdict {
-	v := clients.Verdict{Judge: Name, Checked: 1, Unit: s.unit}
+	v := clients.Verdict{Checker: Name, Checked: 1, Unit: s.unit}
 	if err != nil {
 		v.Undecided = err.Error()
 	}

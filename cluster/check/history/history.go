@@ -100,8 +100,8 @@ type Entry struct {
 	Outcome   Outcome  `json:"outcome"`
 	Code      string   `json:"code,omitempty"`     // API error code
 	Injected  string   `json:"injected,omitempty"` // effect of the fault rule that applied, if any
-	Ask       Request  `json:"ask,omitzero"`
-	Answer    Response `json:"answer,omitzero"`
+	Request   Request  `json:"ask,omitzero"`
+	Response  Response `json:"answer,omitzero"`
 
 	// DefaultLevel is the cluster's consistency level, if it has one and the request names none.
 	DefaultLevel string `json:"defaultLevel,omitempty"`
@@ -364,11 +364,11 @@ func (e Entry) String() string {
 	} else if e.Retry {
 		b.WriteString(" (a retry)")
 	}
-	request, _ := json.Marshal(e.Ask) // these types always encode
+	request, _ := json.Marshal(e.Request) // these types always encode
 	fmt.Fprintf(&b, " %s → ", request)
 	switch e.Outcome {
 	case OK:
-		response, _ := json.Marshal(e.Answer)
+		response, _ := json.Marshal(e.Response)
 		// Label the ID of the key material, so that readers do not mistake it for the secret.
 		b.WriteString(strings.Replace(string(response), `"material":`, `"materialId":`, 1))
 	case Rejected:

@@ -89,32 +89,32 @@ func TestRecordedCalls(t *testing.T) {
 		t.Fatalf("the mark is at %d, before the last request ended at %d", h.Marks[0].At, h.Entries[3].End)
 	}
 	e := h.Entries
-	if e[0].Ask.Alias != "alias/x" {
-		t.Errorf("Encrypt: alias = %q, want alias/x", e[0].Ask.Alias)
+	if e[0].Request.Alias != "alias/x" {
+		t.Errorf("Encrypt: alias = %q, want alias/x", e[0].Request.Alias)
 	}
-	if e[0].Ask.Plain == "" {
+	if e[0].Request.Plain == "" {
 		t.Error("Encrypt: the plaintext's hash is missing")
 	}
-	if e[0].Answer.Blob == "" {
+	if e[0].Response.Blob == "" {
 		t.Error("Encrypt: the ciphertext's hash is missing")
 	}
-	if e[0].Answer.Key != "k1" {
-		t.Errorf("Encrypt: key = %q, want k1", e[0].Answer.Key)
+	if e[0].Response.Key != "k1" {
+		t.Errorf("Encrypt: key = %q, want k1", e[0].Response.Key)
 	}
 	if e[0].Node != "us-east-1/2" {
 		t.Errorf("Encrypt: node = %q, want us-east-1/2", e[0].Node)
 	}
-	if e[1].Ask.Key != "mrk-1" {
-		t.Errorf("DescribeKey: key = %q, want mrk-1", e[1].Ask.Key)
+	if e[1].Request.Key != "mrk-1" {
+		t.Errorf("DescribeKey: key = %q, want mrk-1", e[1].Request.Key)
 	}
-	if e[1].Answer.Primary != "eu-west-1" {
-		t.Errorf("DescribeKey: primary = %q, want eu-west-1", e[1].Answer.Primary)
+	if e[1].Response.Primary != "eu-west-1" {
+		t.Errorf("DescribeKey: primary = %q, want eu-west-1", e[1].Response.Primary)
 	}
-	if diff := cmp.Diff([]string{"us-east-1", "us-west-2"}, e[1].Answer.Replicas); diff != "" {
+	if diff := cmp.Diff([]string{"us-east-1", "us-west-2"}, e[1].Response.Replicas); diff != "" {
 		t.Errorf("DescribeKey: replicas (-want +got):\n%s", diff)
 	}
-	if e[1].Answer.State != "Enabled" {
-		t.Errorf("DescribeKey: state = %q, want Enabled", e[1].Answer.State)
+	if e[1].Response.State != "Enabled" {
+		t.Errorf("DescribeKey: state = %q, want Enabled", e[1].Response.State)
 	}
 	if e[2].Outcome != Unknown {
 		t.Errorf("third request: outcome = %v, want %v", e[2].Outcome, Unknown)
@@ -179,7 +179,7 @@ func recordedToken(t *testing.T, token string) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	r.Observe(Exchange{Client: "c", Region: "us-east-1", Operation: "DescribeKey", Status: 200, Request: http.Header{"X-Meridian-Session": {token}}, Answer: []byte(`{}`)})
+	r.Observe(Exchange{Client: "c", Region: "us-east-1", Operation: "DescribeKey", Status: 200, RequestHeader: http.Header{"X-Meridian-Session": {token}}, ResponseBody: []byte(`{}`)})
 	if err := r.Close(); err != nil {
 		t.Fatal(err)
 	}
@@ -212,12 +212,12 @@ func TestBlobCoversContext(t *testing.T) {
 			t.Fatal(err)
 		}
 		r.Observe(Exchange{
-			Client: "c", Region: "us-east-1", Operation: c.operation, Body: []byte(c.produced),
-			Status: http.StatusOK, Answer: []byte(`{"CiphertextBlob":"YQ=="}`),
+			Client: "c", Region: "us-east-1", Operation: c.operation, RequestBody: []byte(c.produced),
+			Status: http.StatusOK, ResponseBody: []byte(`{"CiphertextBlob":"YQ=="}`),
 		})
 		r.Observe(Exchange{
 			Client: "c", Region: "us-east-1", Operation: "Decrypt",
-			Body: []byte(`{"CiphertextBlob":"YQ==","EncryptionContext":` + c.decrypted + `}`),
+			RequestBody: []byte(`{"CiphertextBlob":"YQ==","EncryptionContext":` + c.decrypted + `}`),
 		})
 		if err := r.Close(); err != nil {
 			t.Fatal(err)
@@ -226,7 +226,7 @@ func TestBlobCoversContext(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if match := h.Entries[0].Answer.Blob == h.Entries[1].Ask.Blob; match != c.match {
+		if match := h.Entries[0].Response.Blob == h.Entries[1].Request.Blob; match != c.match {
 			t.Errorf("%s %s, then Decrypt with %s: match is %t", c.operation, c.produced, c.decrypted, match)
 		}
 	}
@@ -240,7 +240,7 @@ func TestObservedCalls(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	request := Exchange{Client: "c", Region: "us-east-1", Operation: "UpdateKeyDescription", Request: http.Header{}, Body: []byte(`{"KeyId":"k","Description":"d"}`)}
+	request := Exchange{Client: "c", Region: "us-east-1", Operation: "UpdateKeyDescription", RequestHeader: http.Header{}, RequestBody: []byte(`{"KeyId":"k","Description":"d"}`)}
 	token := map[string]string{"": "", "us-east-1.1.42": "us-east-1.1.42", "nonsense": "", strings.Repeat("a", 5000) + ".1": ""}
 	for sent, want := range token {
 		if got := recordedToken(t, sent); got != want {
@@ -258,7 +258,7 @@ func TestObservedCalls(t *testing.T) {
 		{500, `{"__type":"KMSInternalException"}`, Unknown},
 		{0, ``, Unknown},
 	} {
-		request.Status, request.Answer, request.Header = c.status, []byte(c.response), http.Header{}
+		request.Status, request.ResponseBody, request.ResponseHeader = c.status, []byte(c.response), http.Header{}
 		r.Observe(request)
 		if err := r.Close(); err != nil {
 			t.Fatal(err)
@@ -271,8 +271,8 @@ func TestObservedCalls(t *testing.T) {
 		if e.Outcome != c.want {
 			t.Errorf("response %d %s: outcome = %v, want %v", c.status, c.response, e.Outcome, c.want)
 		}
-		if e.Ask.Description != "d" {
-			t.Errorf("response %d %s: recorded description = %q, want d", c.status, c.response, e.Ask.Description)
+		if e.Request.Description != "d" {
+			t.Errorf("response %d %s: recorded description = %q, want d", c.status, c.response, e.Request.Description)
 		}
 	}
 }
@@ -326,8 +326,8 @@ func TestRecorderListsUsedKeys(t *testing.T) {
 		t.Fatal(err)
 	}
 	var used, rejected, keyless Entry
-	used.Outcome, used.Ask.Key = OK, "used"
-	rejected.Outcome, rejected.Ask.Key = Rejected, "rejected"
+	used.Outcome, used.Request.Key = OK, "used"
+	rejected.Outcome, rejected.Request.Key = Rejected, "rejected"
 	keyless.Outcome = OK
 	for _, e := range []Entry{used, rejected, keyless} {
 		r.Add(e)

@@ -61,7 +61,7 @@ func (h *History) applyHits() {
 // endedWith reports whether the recorded response is the one that the rule made up.
 func (e *Entry) endedWith(hit Hit) bool {
 	if hit.Effect == "short-page" {
-		return e.Answer.More
+		return e.Response.More
 	}
 	return e.Outcome == Rejected && e.Code == hit.Code
 }
@@ -78,7 +78,7 @@ func (e *Entry) lostAttempt(hit Hit) Entry {
 		End:       e.End,
 		Outcome:   Unknown,
 		Injected:  hit.Effect,
-		Ask:       e.Ask,
+		Request:   e.Request,
 		RequestID: hit.RequestID,
 		Line:      e.Line,
 	}

@@ -68,7 +68,7 @@ func (r *Recorder) Middleware(c Client) func(*middleware.Stack) error {
 					Account:   omitIfEqual(c.Account, DefaultAccount),
 					Operation: op,
 					Start:     r.Now(),
-					Ask:       r.digest.request(request), // replaces secrets with HMACs
+					Request:   r.digest.request(request), // replaces secrets with HMACs
 				}
 				e.setConsistencyLevel(c.Level, c.DefaultLevel)
 				if sendsToken {
@@ -95,7 +95,7 @@ func (r *Recorder) setOutcome(e *Entry, request fields, result any, meta middlew
 	}
 	if err == nil {
 		e.Outcome = OK
-		e.Answer = r.digest.response(e, request, fieldsOf(result))
+		e.Response = r.digest.response(e, request, fieldsOf(result))
 		return
 	}
 	if response, ok := errors.AsType[*smithyhttp.ResponseError](err); ok && response.Response != nil {

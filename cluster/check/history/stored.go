@@ -33,12 +33,12 @@ func (r *Recorder) AddStored(read Entry, keys []storedkey.Key) {
 			policies[policy] = r.digest.ofPolicy(policy)
 		}
 
-		e.Answer = r.digest.response(&e, fields{}, all)
-		e.Answer.Policy = policies[policy]
-		e.Answer.Permissions = permissionsOf(policy, e.Answer.Policy)
-		e.Answer.Tags = all.tags()
+		e.Response = r.digest.response(&e, fields{}, all)
+		e.Response.Policy = policies[policy]
+		e.Response.Permissions = permissionsOf(policy, e.Response.Policy)
+		e.Response.Tags = all.tags()
 		if all["KeyRotationEnabled"] != nil {
-			e.Answer.Rotation = all.rotation()
+			e.Response.Rotation = all.rotation()
 		}
 		r.AddMark(Mark{Text: "stored state", At: e.End, Stored: &e})
 	}
@@ -62,7 +62,7 @@ func (h *History) addStored(e Entry, line int) error {
 	if err := e.validate(); err != nil {
 		return err
 	}
-	if e.Details == nil || e.Answer.Key == "" || e.Outcome != OK {
+	if e.Details == nil || e.Response.Key == "" || e.Outcome != OK {
 		return errors.New(`a stored state requires "details", the outcome "ok", and a key in "answer"`)
 	}
 	e.Line = line

@@ -39,7 +39,7 @@ type Run struct {
 
 // Check returns the verdict on a run.
 func Check(run Run) clients.Verdict {
-	v := clients.Verdict{Judge: Name, Unit: "Regions and links"}
+	v := clients.Verdict{Checker: Name, Unit: "Regions and links"}
 	bound := 20*time.Second + 20*run.ElectionTimeout // the recovery times that docs/reliability.md guarantees
 	var exceeded []string
 	checkStall := func(what string, all, unexcused stall) {

@@ -11,7 +11,7 @@ import (
 type Options struct {
 	Connections int           // concurrent connections, each with one request in flight
 	Rounds      int           // number of times that each server is measured
-	Turn        time.Duration // measurement time per server per round
+	RoundTime   time.Duration // measurement time per server per round
 	WarmUp      time.Duration // unmeasured load before each measurement
 	Keys        int           // number of keys to spread requests over
 }
@@ -25,8 +25,8 @@ func (o *Options) setDefaults() {
 	set(&o.Connections, 64)
 	set(&o.Rounds, 5)
 	set(&o.Keys, 256)
-	if o.Turn == 0 {
-		o.Turn = 2 * time.Second
+	if o.RoundTime == 0 {
+		o.RoundTime = 2 * time.Second
 	}
 	if o.WarmUp == 0 {
 		o.WarmUp = 500 * time.Millisecond
@@ -35,16 +35,16 @@ func (o *Options) setDefaults() {
 
 // A Server is a KMS endpoint to benchmark.
 type Server struct {
-	Name      string
-	Addr      string         // host:port
-	Region    string         // Region used to sign requests
-	Processes []int          // PIDs whose CPU time and memory are measured; may be empty
-	AccessKey string         // access key ID for signing; default ownAccount
-	Beside    BackgroundLoad // optional
+	Name       string
+	Addr       string         // host:port
+	Region     string         // Region used to sign requests
+	Processes  []int          // PIDs whose CPU time and memory are measured; may be empty
+	AccessKey  string         // access key ID for signing; default ownAccount
+	Background BackgroundLoad // optional
 }
 
-// A Turn holds the measurements of one server in one pass over all servers.
-type Turn struct {
+// A Round holds the measurements of one server in one pass over all servers.
+type Round struct {
 	Requests  int           `json:"calls"`
 	CPU       time.Duration `json:"cpu"`       // server CPU time per request
 	ClientCPU time.Duration `json:"clientCpu"` // client CPU time per request
@@ -52,11 +52,11 @@ type Turn struct {
 	P50       time.Duration `json:"p50"`
 	P99       time.Duration `json:"p99"`
 	Max       time.Duration `json:"slowest"`
-	Curve     []Point       `json:"curve"`
+	Curve     []Quantile    `json:"curve"`
 }
 
-// A Point gives the Latency within which a Fraction of the requests completed.
-type Point struct {
+// A Quantile gives the Latency within which a Fraction of the requests completed.
+type Quantile struct {
 	Fraction float64       `json:"share"`
 	Latency  time.Duration `json:"took"`
 }
@@ -72,8 +72,8 @@ type Result struct {
 
 // A Score aggregates one server's measurements over all rounds.
 type Score struct {
-	Server string `json:"server"`
-	Turns  []Turn `json:"turns"`
+	Server string  `json:"server"`
+	Rounds []Round `json:"turns"`
 	// Memory is the total proportional set size (PSS) of the server's processes after the last
 	// round, in bytes, or 0 if unknown. Without root, that of nodes is estimated from their resident memory.
 	Memory int64 `json:"memory"`
@@ -87,14 +87,14 @@ type Score struct {
 // A Spread is the median, minimum and maximum of a set of values.
 type Spread struct {
 	Median float64 `json:"median"`
-	Least  float64 `json:"least"`
-	Most   float64 `json:"most"`
+	Min    float64 `json:"least"`
+	Max    float64 `json:"most"`
 }
 
 // SpreadOf returns the median, minimum and maximum of all, which must not be empty.
 func SpreadOf(all []float64) Spread {
 	s := slices.Sorted(slices.Values(all))
-	return Spread{Median: (s[(len(s)-1)/2] + s[len(s)/2]) / 2, Least: s[0], Most: s[len(s)-1]}
+	return Spread{Median: (s[(len(s)-1)/2] + s[len(s)/2]) / 2, Min: s[0], Max: s[len(s)-1]}
 }
 
 // noiseThreshold flags a result as noisy if the first server's worst throughput is below this
@@ -102,7 +102,7 @@ func SpreadOf(all []float64) Spread {
 const noiseThreshold = 0.75
 
 // Run benchmarks one workload on each server. Result.Scores has the same order as servers.
-func Run(ctx context.Context, o Options, kind Kind, servers []Server) (Result, error) {
+func Run(ctx context.Context, o Options, kind Workload, servers []Server) (Result, error) {
 	o.setDefaults()
 	loads := make([]load, len(servers))
 	scores := make([]Score, len(servers))
@@ -121,7 +121,7 @@ func Run(ctx context.Context, o Options, kind Kind, servers []Server) (Result, e
 			if err != nil {
 				return Result{}, fmt.Errorf("%s at %s: %w", kind.Name, servers[i].Name, err)
 			}
-			scores[i].Turns = append(scores[i].Turns, measured)
+			scores[i].Rounds = append(scores[i].Rounds, measured)
 			scores[i].Memory = memory(servers[i].Processes)
 		}
 	}
@@ -133,8 +133,8 @@ func Run(ctx context.Context, o Options, kind Kind, servers []Server) (Result, e
 func compareScores(kind string, scores []Score) Result {
 	for i := range scores {
 		var cpu, speed, tail []float64
-		for round, measured := range scores[i].Turns {
-			first := scores[0].Turns[round]
+		for round, measured := range scores[i].Rounds {
+			first := scores[0].Rounds[round]
 			cpu = append(cpu, float64(measured.CPU)/float64(max(first.CPU, 1)))
 			speed = append(speed, measured.PerSecond/first.PerSecond)
 			tail = append(tail, float64(measured.P99)/float64(max(first.P99, 1)))
@@ -143,6 +143,6 @@ func compareScores(kind string, scores []Score) Result {
 		scores[i].Speed = SpreadOf(speed)
 		scores[i].Tail = SpreadOf(tail)
 	}
-	first := SpreadOf(each(scores[0].Turns, func(t Turn) float64 { return t.PerSecond }))
-	return Result{Operation: kind, Scores: scores, Noisy: first.Least < noiseThreshold*first.Most}
+	first := SpreadOf(each(scores[0].Rounds, func(t Round) float64 { return t.PerSecond }))
+	return Result{Operation: kind, Scores: scores, Noisy: first.Min < noiseThreshold*first.Max}
 }

@@ -29,18 +29,18 @@ func TestBaselineWorkloads(t *testing.T) {
 	defer server.Close()
 	s := Server{Name: "<floor>", Addr: strings.TrimPrefix(server.URL, "http://"), Region: "us-east-1", Processes: []int{os.Getpid()}}
 	var all []Result
-	for _, kind := range Kinds() {
-		o := Options{Connections: 2, Rounds: 1, Turn: 25 * time.Millisecond, WarmUp: time.Millisecond, Keys: 2}
+	for _, kind := range Workloads() {
+		o := Options{Connections: 2, Rounds: 1, RoundTime: 25 * time.Millisecond, WarmUp: time.Millisecond, Keys: 2}
 		r, err := Run(t.Context(), o, kind, []Server{s, s})
-		for errors.Is(err, errNoResponse) && o.Turn < 10*time.Second { // a loaded machine needs longer measurements
-			o.Turn *= 2
+		for errors.Is(err, errNoResponse) && o.RoundTime < 10*time.Second { // a loaded machine needs longer measurements
+			o.RoundTime *= 2
 			r, err = Run(t.Context(), o, kind, []Server{s, s})
 		}
 		if err != nil {
 			t.Fatalf("%s: %v", kind.Operation, err)
 		}
 		for _, score := range r.Scores {
-			measured := score.Turns[0]
+			measured := score.Rounds[0]
 			if measured.Requests == 0 {
 				t.Errorf("%s: the round sent no request", kind.Operation)
 			}
@@ -104,7 +104,7 @@ func TestReadResponse(t *testing.T) {
 func TestNoiseDetection(t *testing.T) {
 	rounds := func(speeds ...float64) (s Score) {
 		for _, speed := range speeds {
-			s.Turns = append(s.Turns, Turn{Requests: 1, CPU: time.Millisecond, PerSecond: speed, P99: time.Second})
+			s.Rounds = append(s.Rounds, Round{Requests: 1, CPU: time.Millisecond, PerSecond: speed, P99: time.Second})
 		}
 		return s
 	}
@@ -115,7 +115,7 @@ func TestNoiseDetection(t *testing.T) {
 	if strings.Contains(quiet.Table(), "noisy") {
 		t.Errorf("the table of a quiet run mentions noise:\n%s", quiet.Table())
 	}
-	if diff := cmp.Diff(Spread{Median: 0.25, Least: 0.1, Most: 0.5}, quiet.Scores[1].Speed); diff != "" {
+	if diff := cmp.Diff(Spread{Median: 0.25, Min: 0.1, Max: 0.5}, quiet.Scores[1].Speed); diff != "" {
 		t.Errorf("relative speed (-want +got):\n%s", diff)
 	}
 	noisy := compareScores("Encrypt", []Score{rounds(1000, 700, 1000), rounds(500, 90, 250)})

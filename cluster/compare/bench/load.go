@@ -65,7 +65,7 @@ func (l *load) keepSigned(ctx context.Context, calls *requests) {
 // measure runs one benchmark round. o.Connections connections send presigned requests back to back, for
 // o.WarmUp and then for o.RoundTime. It returns the throughput, the latencies and the CPU time per request of
 // the second period. A failure on any connection ends the round.
-func (l *load) measure(ctx context.Context, o *Options) (t Turn, err error) {
+func (l *load) measure(ctx context.Context, o *Options) (t Round, err error) {
 	var signed requests
 	if err := l.sign(ctx, &signed); err != nil {
 		return t, err
@@ -86,7 +86,7 @@ func (l *load) measure(ctx context.Context, o *Options) (t Turn, err error) {
 			}
 		})
 	}
-	if backgroundLoad := l.server.Beside; backgroundLoad != nil {
+	if backgroundLoad := l.server.Background; backgroundLoad != nil {
 		other := l.server
 		other.AccessKey = otherAccount
 		wg.Go(func() { backgroundLoad(ctx, other) })
@@ -97,7 +97,7 @@ func (l *load) measure(ctx context.Context, o *Options) (t Turn, err error) {
 	began := time.Now()
 	serverBefore := cpuTime(l.server.Processes)
 	clientBefore := cpuTime([]int{os.Getpid()})
-	wake.Sleep(ctx, o.Turn)
+	wake.Sleep(ctx, o.RoundTime)
 	lasted := time.Since(began)
 	serverTime := cpuTime(l.server.Processes) - serverBefore
 	clientTime := cpuTime([]int{os.Getpid()}) - clientBefore
@@ -114,7 +114,7 @@ func (l *load) measure(ctx context.Context, o *Options) (t Turn, err error) {
 	}
 	slices.Sort(latencies)
 	n := time.Duration(len(latencies))
-	return Turn{
+	return Round{
 		Requests:  len(latencies),
 		CPU:       serverTime / n,
 		ClientCPU: clientTime / n,
@@ -131,9 +131,9 @@ func quantile(took []time.Duration, share float64) time.Duration {
 	return took[min(int(share*float64(len(took))), len(took)-1)]
 }
 
-func curve(took []time.Duration) (points []Point) {
+func curve(took []time.Duration) (points []Quantile) {
 	for _, share := range []float64{0, 0.1, 0.25, 0.5, 0.75, 0.9, 0.95, 0.98, 0.99, 0.995, 0.998, 0.999} {
-		points = append(points, Point{share, quantile(took, share)})
+		points = append(points, Quantile{share, quantile(took, share)})
 	}
 	return points
 }

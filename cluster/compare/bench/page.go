@@ -52,7 +52,7 @@ func WritePage(w io.Writer, results []Result) error {
 			"a Raft log entry for a write, and a signature for Sign"
 	}
 	rounds := fmt.Sprintf("%d per server, alternating, with the same requests; figures are medians over the rounds",
-		len(scores[0].Turns))
+		len(scores[0].Rounds))
 	p.Facts = report.Facts{
 		{Name: "Baseline", Value: baseline},
 		{Name: "Servers", Value: "A cluster is named by its data directory, any other server by its URL"},
@@ -82,7 +82,7 @@ func ratioTable(results []Result) report.Table {
 	cell := func(s Spread) report.Cell {
 		return report.Cell{
 			Text:    fmt.Sprintf("%.2f×", s.Median),
-			Note:    fmt.Sprintf("%.2f–%.2f", s.Least, s.Most),
+			Note:    fmt.Sprintf("%.2f–%.2f", s.Min, s.Max),
 			Numeric: true,
 		}
 	}
@@ -98,7 +98,7 @@ func ratioTable(results []Result) report.Table {
 	return t
 }
 
-func serverCPU(t Turn) time.Duration { return t.CPU }
+func serverCPU(t Round) time.Duration { return t.CPU }
 
 func (r *Result) measurementTable() report.Table {
 	t := report.Table{
@@ -109,7 +109,7 @@ func (r *Result) measurementTable() report.Table {
 		},
 	}
 	for _, s := range r.Scores {
-		median := func(of func(Turn) time.Duration) report.Cell { return report.Number("%v", s.median(of)) }
+		median := func(of func(Round) time.Duration) report.Cell { return report.Number("%v", s.median(of)) }
 		cpu, memory := report.Number("not measured"), report.Number("not measured")
 		if s.median(serverCPU) > 0 {
 			cpu = median(serverCPU)
@@ -138,9 +138,9 @@ func (r *Result) latencyPlot() report.Plot {
 	}
 	for _, s := range r.Scores {
 		series := report.Series{Name: s.Server}
-		for n, point := range s.Turns[0].Curve {
+		for n, point := range s.Rounds[0].Curve {
 			if point.Fraction <= highest { // the table has the maximum
-				took := s.median(func(t Turn) time.Duration { return t.Curve[n].Latency })
+				took := s.median(func(t Round) time.Duration { return t.Curve[n].Latency })
 				series.Points = append(series.Points, report.Point{X: x(point.Fraction), Y: took.Seconds() * 1000})
 			}
 		}

@@ -34,10 +34,10 @@ func (r *Result) Table() string {
 }
 
 // Figures of a round, for Score.median.
-func p50Latency(t Turn) time.Duration { return t.P50 }
-func p99Latency(t Turn) time.Duration { return t.P99 }
-func maxLatency(t Turn) time.Duration { return t.Max }
-func clientCPU(t Turn) time.Duration  { return t.ClientCPU }
+func p50Latency(t Round) time.Duration { return t.P50 }
+func p99Latency(t Round) time.Duration { return t.P99 }
+func maxLatency(t Round) time.Duration { return t.Max }
+func clientCPU(t Round) time.Duration  { return t.ClientCPU }
 
 // noiseWarning returns a warning if the result is too noisy to compare throughput and latency, and
 // otherwise "".
@@ -45,21 +45,21 @@ func (r *Result) noiseWarning() string {
 	if !r.Noisy {
 		return ""
 	}
-	first := SpreadOf(each(r.Scores[0].Turns, func(t Turn) float64 { return t.PerSecond }))
+	first := SpreadOf(each(r.Scores[0].Rounds, func(t Round) float64 { return t.PerSecond }))
 	return fmt.Sprintf("noisy, no verdict: %s varied from %.0f to %.0f calls/s. Only CPU time is reliable; "+
 		"rerun on an idle machine.\n",
-		r.Scores[0].Server, first.Least, first.Most)
+		r.Scores[0].Server, first.Min, first.Max)
 }
 
 // PerSecond returns the server's median throughput across rounds, in requests per second.
 func (s *Score) PerSecond() float64 {
-	return SpreadOf(each(s.Turns, func(t Turn) float64 { return t.PerSecond })).Median
+	return SpreadOf(each(s.Rounds, func(t Round) float64 { return t.PerSecond })).Median
 }
 
 // String formats the spread as "median (min-max)".
-func (s Spread) String() string { return fmt.Sprintf("%.2f (%.2f-%.2f)", s.Median, s.Least, s.Most) }
+func (s Spread) String() string { return fmt.Sprintf("%.2f (%.2f-%.2f)", s.Median, s.Min, s.Max) }
 
-func each(rounds []Turn, of func(Turn) float64) (all []float64) {
+func each(rounds []Round, of func(Round) float64) (all []float64) {
 	for _, t := range rounds {
 		all = append(all, of(t))
 	}
@@ -68,8 +68,8 @@ func each(rounds []Turn, of func(Turn) float64) (all []float64) {
 
 // median returns the median of a duration across rounds, rounded to whole microseconds and at most
 // four significant digits.
-func (s *Score) median(of func(Turn) time.Duration) time.Duration {
-	d := time.Duration(SpreadOf(each(s.Turns, func(t Turn) float64 { return float64(of(t)) })).Median)
+func (s *Score) median(of func(Round) time.Duration) time.Duration {
+	d := time.Duration(SpreadOf(each(s.Rounds, func(t Round) float64 { return float64(of(t)) })).Median)
 	unit := time.Microsecond
 	for d/unit >= 10_000 {
 		unit *= 10

@@ -20,8 +20,8 @@ import (
 	"github.com/meridian-kms/meridian/region/peer/network"
 )
 
-// A Kind is one KMS operation and the setup that it needs.
-type Kind struct {
+// A Workload is one KMS operation and the setup that it needs.
+type Workload struct {
 	Name      string // the operation name, with a suffix for variants
 	Operation string
 	// prepare creates the keys and other resources that the workload needs, and returns its request
@@ -29,9 +29,9 @@ type Kind struct {
 	prepare func(ctx context.Context, s Server, keys int) ([][]byte, error)
 }
 
-// Kinds returns all benchmark workloads.
-func Kinds() []Kind {
-	return []Kind{
+// Workloads returns all benchmark workloads.
+func Workloads() []Workload {
+	return []Workload{
 		onKeys("Encrypt", symmetricKey, encryptFields),
 		onCiphertexts("Decrypt", ""),
 		onCiphertexts("ReEncrypt", `,"DestinationKeyId":%q`),
@@ -72,9 +72,9 @@ func signFields(algorithm string) string {
 
 // onKeys returns a workload that cycles through a set of keys. The create argument is their
 // CreateKey request body. Each request consists of a KeyId followed by the JSON fields in rest.
-func onKeys(name, create, rest string) Kind {
+func onKeys(name, create, rest string) Workload {
 	operation, _, _ := strings.Cut(name, "-")
-	return Kind{name, operation, func(ctx context.Context, s Server, keys int) (bodies [][]byte, err error) {
+	return Workload{name, operation, func(ctx context.Context, s Server, keys int) (bodies [][]byte, err error) {
 		if create == rsaKey {
 			keys = (keys + 63) / 64 // RSA key generation is slow
 		}
@@ -91,8 +91,8 @@ func onKeys(name, create, rest string) Kind {
 
 // onCiphertexts returns a Decrypt or ReEncrypt workload. If rest is not empty, it holds extra JSON
 // fields with a format verb for the key ID.
-func onCiphertexts(operation, rest string) Kind {
-	return Kind{operation, operation, func(ctx context.Context, s Server, keys int) (bodies [][]byte, err error) {
+func onCiphertexts(operation, rest string) Workload {
+	return Workload{operation, operation, func(ctx context.Context, s Server, keys int) (bodies [][]byte, err error) {
 		contextField := encryptionContext
 		if rest != "" { // ReEncrypt calls it SourceEncryptionContext
 			contextField = strings.Replace(encryptionContext, "Enc", "SourceEnc", 1)

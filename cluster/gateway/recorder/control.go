@@ -133,7 +133,7 @@ func Check(c *client.Client, file string) error {
 // not count as a supervisor here, because it takes that role before it applies its own --record.
 func hasGateway(d layout.Dir) bool {
 	supervisor, supervised := process.Supervisor(d).Find()
-	return process.Gateway(d).Alive() || (supervised && !supervisor.Shared)
+	return process.Gateway(d).Alive() || (supervised && !supervisor.WholeCluster)
 }
 
 // Start is like [Request], but requires a running gateway and waits until

@@ -155,7 +155,7 @@ func (m *monitor) expect(requestID string) {
 func (m *monitor) observe(call *history.Exchange) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	log, seq, ok := history.ParseSessionToken(call.Header.Get(awsjson.SessionHeader))
+	log, seq, ok := history.ParseSessionToken(call.ResponseHeader.Get(awsjson.SessionHeader))
 	if cursor := m.cursors[call.Region]; ok && (cursor == nil || cursor.log != log) {
 		m.cursors[call.Region] = m.newCursor(call.Region, log, seq)
 	}
@@ -163,7 +163,7 @@ func (m *monitor) observe(call *history.Exchange) {
 		return
 	}
 	var out struct{ KeyMetadata, ReplicaKeyMetadata *kmsapi.KeyMetadata }
-	_ = json.Unmarshal(call.Answer, &out) // an error has no metadata
+	_ = json.Unmarshal(call.ResponseBody, &out) // an error has no metadata
 	if key := cmp.Or(out.KeyMetadata, out.ReplicaKeyMetadata); key != nil {
 		m.created[*key.KeyId] = true
 	}

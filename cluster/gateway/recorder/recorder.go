@@ -110,13 +110,13 @@ func (r *Recorder) Begin(req *http.Request, x *rules.Request, arrived time.Time,
 		arrived:    arrived,
 		invocation: x.InvocationID,
 		call: history.Exchange{
-			Client:    name,
-			Region:    x.Region,
-			Operation: x.Operation,
-			Request:   req.Header,
-			Body:      x.Body,
-			AccessKey: x.AccessKey,
-			Retry:     x.Retry,
+			Client:        name,
+			Region:        x.Region,
+			Operation:     x.Operation,
+			RequestHeader: req.Header,
+			RequestBody:   x.Body,
+			AccessKey:     x.AccessKey,
+			Retry:         x.Retry,
 		},
 	}
 	if r.rec != nil { // a recording is active, and has its own clock
@@ -183,8 +183,8 @@ func (r *Recorder) write(pending *Pending, resp forward.Response, injected rules
 	arrived, backdated := r.firstArrival(pending)
 	call := pending.call
 	call.Status = resp.Status
-	call.Header = resp.Header
-	call.Answer = resp.Body
+	call.ResponseHeader = resp.Header
+	call.ResponseBody = resp.Body
 	call.Injected = string(injected)
 	call.DefaultLevel = r.defaultLevel
 	call.RequestID = pending.writeID

@@ -101,23 +101,23 @@ func (s *sweeper) read(ctx context.Context, operation string, key history.Key) (
 	defer cancel()
 	input, _ := json.Marshal(map[string]string{"KeyId": key.ID}) // strings always encode
 	x := history.Exchange{
-		Client:    "sweep " + s.region.Name,
-		Account:   key.Account,
-		Region:    s.region.Name,
-		Operation: operation,
-		Start:     s.rec.Now(),
-		Body:      input,
-		Status:    http.StatusOK,
+		Client:      "sweep " + s.region.Name,
+		Account:     key.Account,
+		Region:      s.region.Name,
+		Operation:   operation,
+		Start:       s.rec.Now(),
+		RequestBody: input,
+		Status:      http.StatusOK,
 	}
 	resp, err := s.leader.Call(ctx, adminapi.Call{Account: key.Account, Operation: operation, Input: input})
 	if err != nil {
 		return false, fmt.Errorf("%s of %s in %s: %w", operation, key.ID, s.region.Name, err)
 	}
-	x.Answer = resp.Output
-	if resp.Fault != nil {
-		apiErr := kmsapi.Error{Code: resp.Fault.Code}
+	x.ResponseBody = resp.Output
+	if resp.Err != nil {
+		apiErr := kmsapi.Error{Code: resp.Err.Code}
 		x.Status = apiErr.StatusCode()
-		x.Answer = apiErr.Body()
+		x.ResponseBody = apiErr.Body()
 	}
 	s.reads++
 	return s.rec.Observe(x) == history.OK, nil

@@ -269,10 +269,10 @@ func TestAdministratorHasBothKeys(t *testing.T) {
 	}
 	keys := f.directory().AccessKeys("aws")
 	current, old := keys[AdminAccessKey].Caller, keys["AKIAMERIDIANADMIN000"].Caller
-	if old == nil || old.Who.ARN != current.Who.ARN {
+	if old == nil || old.Attrs.ARN != current.Attrs.ARN {
 		t.Errorf("the older key belongs to %+v", old)
 	}
-	if identity := fmt.Sprint(current.Who, AdminAccessKey); strings.Contains(identity, AdminSecret) {
+	if identity := fmt.Sprint(current.Attrs, AdminAccessKey); strings.Contains(identity, AdminSecret) {
 		t.Errorf("the secret is part of %s", identity)
 	}
 }

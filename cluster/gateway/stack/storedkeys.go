@@ -116,7 +116,7 @@ func (r *keyReader) tryRead(ctx context.Context, keys storedkey.Range) (batch []
 		if err != nil {
 			return nil, err
 		}
-		if err := leader.Serves(ctx); err != nil { // a read barrier
+		if err := leader.CheckServing(ctx); err != nil { // a read barrier
 			return nil, err
 		}
 		r.leader = leader

@@ -107,12 +107,12 @@ func (c *testCluster) start(state []byte, ring *keyring.Ring) {
 		Place: domain.Place, Regions: []string{east}, Node: east + "/1", Nodes: 1,
 		Store: statedb.Reads{Store: store}, Log: c.raft, Ring: ring,
 		Primitives: builtin.Set(), Generator: new(rsatest.Generator), Random: rand.Reader, Wall: c.now,
-		DrawID: func(_ string, b []byte) {
+		GenerateID: func(_ string, b []byte) {
 			sum := sha256.Sum256([]byte(c.nextName))
 			copy(b, sum[:])
 		},
-		Able:   func(context.Context) (uint32, error) { return keyengine.FeatureLevel, nil },
-		Logger: slog.New(slog.DiscardHandler),
+		SupportedLevel: func(context.Context) (uint32, error) { return keyengine.FeatureLevel, nil },
+		Logger:         slog.New(slog.DiscardHandler),
 	}, func() bool { return false })
 	c.raft.applied = func() { c.kms.OnApply(nil, nil, 0, true) }
 	c.advance(0)

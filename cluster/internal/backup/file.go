@@ -110,7 +110,7 @@ func headerInfo(h statedb.Header) Info {
 		Digest:    h.Digest.String(),
 		Chain:     hex.EncodeToString(h.Chain[:]),
 		origin:    h.Origin,
-		firstAt:   h.Archived.Born,
+		firstAt:   h.Archived.CreatedAt,
 		lastAt:    h.At,
 	}
 	if h.Seq > 0 {

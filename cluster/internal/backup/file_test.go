@@ -35,7 +35,7 @@ func TestInspect(t *testing.T) {
 		want := Info{
 			File: file, ClusterID: "cluster", Region: east, Life: 2, Seq: meta.Seq, Time: "2000-01-01T00:00:01Z",
 			Digest: meta.Digest.String(), Chain: got.Chain, Bytes: int64(len(c.fake.state)),
-			firstAt: c.raft.store.Born(), retainedAt: c.raft.store.Born(), lastAt: meta.At,
+			firstAt: c.raft.store.CreatedAt(), retainedAt: c.raft.store.CreatedAt(), lastAt: meta.At,
 		}
 		if got != want {
 			t.Errorf("got  %+v\nwant %+v", got, want)

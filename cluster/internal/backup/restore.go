@@ -15,7 +15,7 @@ import (
 
 // Restored is the initial state of a Region that is restored from a backup.
 type Restored struct {
-	rebirth.Begun
+	rebirth.Prepared
 	Survey  Survey
 	Keyring string // the place that had the ring
 }
@@ -48,7 +48,7 @@ func (r *Rings) Restore(b Info, to string, o statedb.RewriteOptions) (best Resto
 		if errors.Is(err, rebirth.ErrWrongRing) {
 			firstWrong := nearest.err == nil
 			if firstWrong || restored.Unwrapped > nearest.begun.Unwrapped {
-				nearest = wrongRing{source: candidate, begun: restored.Begun, err: err}
+				nearest = wrongRing{source: candidate, begun: restored.Prepared, err: err}
 			}
 			continue
 		}
@@ -85,7 +85,7 @@ func (r *Rings) Restore(b Info, to string, o statedb.RewriteOptions) (best Resto
 // wrongRing is a key ring that fails to decrypt some of a backup's key material.
 type wrongRing struct {
 	source source
-	begun  rebirth.Begun
+	begun  rebirth.Prepared
 	err    error
 }
 
@@ -103,7 +103,7 @@ func (r *Rings) restorePartially(b Info, to string, m wrongRing, o statedb.Rewri
 			"material of:%s",
 			m.err, ListKeys(keys))
 	}
-	o.Opens = func(leaf uint64) bool {
+	o.HasLeaf = func(leaf uint64) bool {
 		_, wrong := m.begun.WrongLeaves[leaf]
 		return !wrong
 	}
@@ -113,9 +113,9 @@ func (r *Rings) restorePartially(b Info, to string, m wrongRing, o statedb.Rewri
 // replay restores b with one key ring.
 func (r *Rings) replay(b Info, to string, s source, o statedb.RewriteOptions) (Restored, error) {
 	restored := Restored{Keyring: s.place}
-	o.Look = func(state rows.Reader) { restored.Survey = SurveyState(state, b.Region) }
+	o.Inspect = func(state rows.Reader) { restored.Survey = SurveyState(state, b.Region) }
 	err := withFile(r.ctx, b.File, func(in io.Reader) (err error) {
-		restored.Begun, err = rebirth.Begin(in, to, s.ring, o, s.cluster)
+		restored.Prepared, err = rebirth.Prepare(in, to, s.ring, o, s.cluster)
 		return err
 	})
 	return restored, err

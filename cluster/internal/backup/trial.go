@@ -51,7 +51,7 @@ func runTrial(
 		return nil
 	}
 	// This also removes the leftovers of a killed trial, so it comes before the check.
-	temp, remove, err := scratch.Folder(dir, ".trial-")
+	temp, remove, err := scratch.Dir(dir, ".trial-")
 	if err != nil {
 		return err
 	}
@@ -86,7 +86,7 @@ func (m *Manager) trial(ctx context.Context, b Info, ring *keyring.Ring) error {
 	}
 	return runTrial(ctx, string(m.Dir), b, func(ctx context.Context, to string, o statedb.RewriteOptions) error {
 		return withFile(ctx, b.File, func(in io.Reader) error {
-			begun, err := rebirth.Begin(in, to, ring, o, nil)
+			begun, err := rebirth.Prepare(in, to, ring, o, nil)
 			if err == nil && len(begun.Lost) > 0 {
 				m.Logf("%s: %d key materials were deleted during the backup", b.File, len(begun.Lost))
 			}

@@ -220,7 +220,7 @@ func hasMember(shared *adminapi.SharedState, region string) bool {
 // awaitsReplica reports whether the key record lists a later replica than the deleted one.
 func awaitsReplica(shared *adminapi.SharedState, deleted *adminapi.KeyState) bool {
 	return slices.ContainsFunc(shared.Members, func(m adminapi.ListedMember) bool {
-		return m.Region == deleted.Region && !m.Gone && m.Inc != deleted.Own.Inc
+		return m.Region == deleted.Region && !m.Gone && m.Incarnation != deleted.Own.Incarnation
 	})
 }
 

@@ -91,8 +91,8 @@ func (f *failure) unknownAccessKey(context.Context) Explanation {
 	development, _ := f.cluster.DevelopmentKeys() // an invalid identity file is ignored, as by the nodes
 	_, isDevelopmentKey := sigv4.DevelopmentAccountOf(f.AccessKey)
 	switch {
-	case isDevelopmentKey && !development.Work:
-		return because("The access key %s is disabled: %s.", f.AccessKey, development.Why).
+	case isDevelopmentKey && !development.Enabled:
+		return because("The access key %s is disabled: %s.", f.AccessKey, development.Reason).
 			then("Enable it, or use an access key of the identity file.")
 	case isDevelopmentKey:
 		return because("The access key %s works now, but only without a session token. "+
@@ -104,7 +104,7 @@ func (f *failure) unknownAccessKey(context.Context) Explanation {
 			then("Get the session from this server's STS, and send all three of its values. " + useEnv)
 	}
 	e := because("The access key %q is not in the identity file, or came with a session token.", f.AccessKey)
-	if !development.Work {
+	if !development.Enabled {
 		return e.then("Use an access key of the identity file, without a session token.")
 	}
 	return e.then("Use the access key test with the secret test, or add yours to an identity file. " + useEnv)

@@ -83,7 +83,7 @@ func (c *Client) mergeAuditLogs(ctx context.Context, q AuditQuery, show func(*au
 		if filtered := q.Key != "" || q.Failed; filtered {
 			gaps.observe(r)
 		}
-		matches := (q.Key == "" || r.About(q.Key)) && (!q.Failed || r.Event.ErrorCode != "")
+		matches := (q.Key == "" || r.Concerns(q.Key)) && (!q.Failed || r.Event.ErrorCode != "")
 		if !matches || (q.Request != "" && r.Event.RequestID != q.Request) {
 			return nil
 		}
@@ -192,7 +192,7 @@ func (c *Client) auditDirs(r *layout.Region) (dirs []string, err error) {
 	for _, n := range r.Nodes {
 		dirs = append(dirs, c.Dir.Node(n.Name).Audit())
 	}
-	kept := c.Dir.KeptAudit(r.Name)
+	kept := c.Dir.RetainedAudit(r.Name)
 	entries, err := os.ReadDir(kept)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("list the audit logs of former nodes: %w", err)

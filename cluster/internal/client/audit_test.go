@@ -36,8 +36,8 @@ func TestAuditMergesNodeLogs(t *testing.T) {
 	}
 	call := func(l *audit.Log, apiErr *kmsapi.Error) {
 		now++
-		l.Note(audit.Call{
-			Operation: op, Input: op.New(), At: now, Fault: apiErr,
+		l.Record(audit.Call{
+			Operation: op, Input: op.New(), At: now, Err: apiErr,
 			Call: &kmsapi.Call{RequestID: fmt.Sprint(now), Caller: kmsapi.Principal{Account: "111122223333"}},
 		})
 	}
@@ -45,7 +45,7 @@ func TestAuditMergesNodeLogs(t *testing.T) {
 	call(logs[1], nil)
 	key := arn.Key{Partition: "aws", Region: "us-east-1", Account: "111122223333", ID: "1234abcd-12ab-34cd-56ef-1234567890ab"}
 	for _, l := range logs {
-		l.NoteEvent(audit.Event{ID: "rotation", Name: "RotateKey", At: 1003, Key: key, RotationType: "AUTOMATIC"})
+		l.RecordEvent(audit.Event{ID: "rotation", Name: "RotateKey", At: 1003, Key: key, RotationType: "AUTOMATIC"})
 	}
 	now++
 	call(logs[0], kmsapi.Errorf(kmsapi.NotFoundException, "no"))

@@ -43,7 +43,7 @@ func (g *auditGaps) observe(r *audit.Record) {
 			}
 		}
 	}
-	if g.key == "" || g.keySeen || !r.About(g.key) {
+	if g.key == "" || g.keySeen || !r.Concerns(g.key) {
 		return
 	}
 	g.keySeen = true

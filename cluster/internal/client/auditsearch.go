@@ -47,7 +47,7 @@ func searchAuditLog(dir string, wanted func(line []byte) bool) (records []*audit
 	count := 0
 	reader := audit.NewReader(dir)
 	defer reader.Close()
-	reader.Wanted = func(line []byte) bool {
+	reader.Filter = func(line []byte) bool {
 		if wanted(line) {
 			ring[count%maxFound] = append(ring[count%maxFound][:0], line...)
 			count++

@@ -173,7 +173,7 @@ func (l *auditLog) unread() iter.Seq2[*audit.Record, error] {
 		if l.reader == nil {
 			return
 		}
-		l.reader.Wanted = l.filter.wanted // only now, because moveTo must find lastLine
+		l.reader.Filter = l.filter.wanted // only now, because moveTo must find lastLine
 		for record, err := range recordsOf(l.reader) {
 			if err == nil {
 				l.lastLine = record.Line

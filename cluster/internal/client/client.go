@@ -49,7 +49,7 @@ func Open(dir string, note func(string, ...any)) (*Client, error) {
 // RequireCoordinator returns ErrUsage if d was created by `meridian join`. Such a directory holds a
 // single node and cannot be used to administer the rest of the cluster.
 func RequireCoordinator(d layout.Dir) error {
-	if _, err := os.Stat(d.Joined()); err == nil {
+	if _, err := os.Stat(d.JoinedCert()); err == nil {
 		return fmt.Errorf("%w: %s holds a single node of a cluster that is administered from another host: run "+
 			"this command on that host. On this host, "+
 			"`meridian node --name NODE` starts the node and `meridian down` stops it", ErrUsage, d)

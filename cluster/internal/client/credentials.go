@@ -25,8 +25,8 @@ func (c *Client) DevelopmentKeys() (sessions.Development, error) {
 // message names user as the command that needs the key.
 func (c *Client) NeedDevelopmentKeys(user string) error {
 	keys, err := c.DevelopmentKeys()
-	if err == nil && !keys.Work {
-		err = fmt.Errorf("%s needs the access key %s, which is disabled: %s", user, view.DevAccessKey, keys.Why)
+	if err == nil && !keys.Enabled {
+		err = fmt.Errorf("%s needs the access key %s, which is disabled: %s", user, view.DevAccessKey, keys.Reason)
 	}
 	return err
 }

@@ -64,7 +64,7 @@ func TestAttackTwoHistories(t *testing.T) {
 	sendHead("eu-west-1", "us-east-1", 9, 1)
 	sendHead("ap-southeast-2", "us-east-1", 9, 2)
 	expect("two", "us-east-1 forked its event log: it signed one hash of record 9 for eu-west-1 and a different one for ap-southeast-2")
-	left := filepath.Join(c.Dir.KeptAudit("us-east-1"), "2-gone")
+	left := filepath.Join(c.Dir.RetainedAudit("us-east-1"), "2-gone")
 	if err := os.MkdirAll(left, 0o700); err != nil {
 		t.Fatal(err)
 	}

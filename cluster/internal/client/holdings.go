@@ -16,8 +16,8 @@ const holdingsTimeout = time.Minute
 
 // Holdings is the key inventory of the Regions that responded.
 type Holdings struct {
-	States     []adminapi.KeyState        // one per multi-Region key and Region
-	Remainders []adminapi.HoldingsSummary // one summary of the remaining keys per Region
+	States     []adminapi.KeyState       // one per multi-Region key and Region
+	Remainders []adminapi.ListingSummary // one summary of the remaining keys per Region
 }
 
 var errTruncated = errors.New("the node's response was truncated")
@@ -26,10 +26,10 @@ var errTruncated = errors.New("the node's response was truncated")
 // not respond are listed in silent.
 func (c *Client) Holdings(ctx context.Context) (all Holdings, silent []string) {
 	regions, _ := c.regions(nil)
-	return c.collectHoldings(ctx, regions, (*adminapi.Client).Holdings)
+	return c.collectHoldings(ctx, regions, (*adminapi.Client).MultiRegionKeys)
 }
 
-// EveryKey is like [Client.Holdings], but includes single-Region keys and aliases. A nonzero
+// EveryKey is like [Client.MultiRegionKeys], but includes single-Region keys and aliases. A nonzero
 // atMillis selects the state at that past time on the Region's clock, in Unix milliseconds.
 func (c *Client) EveryKey(ctx context.Context, atMillis int64) (all Holdings, silent []string) {
 	regions, _ := c.regions(nil)
@@ -66,7 +66,7 @@ func (c *Client) multiRegionStates(ctx context.Context, ids []string) (states []
 }
 
 // keyLines is a node's listing of keys.
-type keyLines = iter.Seq2[adminapi.Holding, error]
+type keyLines = iter.Seq2[adminapi.KeyListing, error]
 
 func (c *Client) collectHoldings(
 	ctx context.Context, regions []*layout.Region, query func(*adminapi.Client, context.Context) keyLines,
@@ -89,8 +89,8 @@ func holdingsOf(lines keyLines) (h Holdings, err error) {
 			return Holdings{}, err
 		case line.Key != nil:
 			h.States = append(h.States, *line.Key)
-		case line.Rest != nil:
-			h.Remainders = append(h.Remainders, *line.Rest)
+		case line.Summary != nil:
+			h.Remainders = append(h.Remainders, *line.Summary)
 		}
 	}
 	if len(h.Remainders) != 1 {

@@ -110,7 +110,7 @@ func (in *Inspection) readRegion(ctx context.Context, r *layout.Region) error {
 // log as complete only if the node is the leader, because a follower may lag. After a recovery, the log must also
 // show the new life, which is the checker's only evidence that records were lost.
 func (in *Inspection) feedAuditor(ctx context.Context, node *adminapi.Client, s adminapi.Status) error {
-	in.auditor.Begin(s.Region)
+	in.auditor.StartPass(s.Region)
 	for record, err := range node.Records(ctx, in.auditor.Next(s.Region)) {
 		if err == nil {
 			err = in.auditor.AddRecord(s.Region, record.Seq, record.Record)
@@ -124,7 +124,7 @@ func (in *Inspection) feedAuditor(ctx context.Context, node *adminapi.Client, s 
 		return err
 	}
 	if s.Role == adminapi.Leader && s.Life >= region.Life {
-		in.auditor.End(s.Region)
+		in.auditor.EndPass(s.Region)
 	}
 	return nil
 }

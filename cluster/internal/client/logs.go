@@ -76,7 +76,7 @@ func (c *Client) Logs(ctx context.Context, names []string, last int, follow bool
 // logReaders returns a reader for each node's log, and for the shared log of a single-process cluster.
 func (c *Client) logReaders(names []string) (readers []*logReader) {
 	supervisor, _ := process.Supervisor(c.Dir).Find()
-	if supervisor.Shared {
+	if supervisor.WholeCluster {
 		c.Note("all nodes share the log of `meridian serve`, which is its standard error unless it has --detach")
 		readers = append(readers, &logReader{node: "serve", path: c.Dir.SupervisorLog()})
 	}
@@ -86,7 +86,7 @@ func (c *Client) logReaders(names []string) (readers []*logReader) {
 		case startfail.Gateway:
 			path = c.Dir.GatewayLog()
 		case startfail.Supervisor:
-			if supervisor.Shared { // already listed
+			if supervisor.WholeCluster { // already listed
 				continue
 			}
 			path = c.Dir.SupervisorLog()

@@ -24,7 +24,7 @@ func (c *Client) Serves(ctx context.Context, region string) (time.Duration, erro
 		go func() {
 			node, err := adminapi.Connect(c.Network, c.Dir, n.Name)
 			if err == nil {
-				err = node.Serves(ctx)
+				err = node.CheckServing(ctx)
 			}
 			results <- err
 		}()

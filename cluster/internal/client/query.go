@@ -217,7 +217,7 @@ func asUsageError(err error) error {
 }
 
 // Call sends a KMS request to a Region's leader as the root principal of account. A KMS API error
-// is returned as a wrapped *adminapi.Fault.
+// is returned as a wrapped *adminapi.APIError.
 func (c *Client) Call(ctx context.Context, region, account, operation string, in, out any) error {
 	r, err := c.Region(region)
 	if err != nil {
@@ -243,7 +243,7 @@ func (c *Client) Call(ctx context.Context, region, account, operation string, in
 
 // IsAPIError reports whether err is a KMS API error with the given code.
 func IsAPIError(err error, code string) bool {
-	var apiErr *adminapi.Fault
+	var apiErr *adminapi.APIError
 	return errors.As(err, &apiErr) && apiErr.Code == code
 }
 

@@ -127,7 +127,7 @@ func (c *Client) fetchState(ctx context.Context, name string) (dir string, remov
 	}
 	copied := filepath.Base(checkpoint.Path)
 	defer func() { err = errors.Join(err, node.RemoveCheckpoint(context.WithoutCancel(ctx), copied)) }()
-	dir, remove, err = scratch.Folder(filepath.Join(string(c.Dir), layout.RegionOf(name)), ".state-")
+	dir, remove, err = scratch.Dir(filepath.Join(string(c.Dir), layout.RegionOf(name)), ".state-")
 	if err != nil {
 		return "", nil, err
 	}

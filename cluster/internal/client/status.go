@@ -44,7 +44,7 @@ func (c *Client) Status(ctx context.Context) (view.Status, error) {
 	keys, err := c.DevelopmentKeys() // whether the built-in access key "test" is accepted, and why
 	// An error is not fatal: nodes ignore an invalid identity file and report it in their status.
 	if err != nil {
-		keys.Why = err.Error()
+		keys.Reason = err.Error()
 	}
 	s := view.Status{
 		DevelopmentKeys:    keys,
@@ -65,8 +65,8 @@ func (c *Client) Status(ctx context.Context) (view.Status, error) {
 	if failure := startfail.Read(c.Dir); failure.Count >= startfail.Persistent {
 		s.FailedProcess, s.StartError = failure.Process, failure.Cause
 	}
-	s.Regions, s.Waiting = c.regionStatuses(ctx)  // Waiting lists the links with pending replication
-	if err := c.addBackupStatus(&s); err != nil { // the rest of the status is needed most when files are damaged
+	s.Regions, s.PendingLinks = c.regionStatuses(ctx) // Waiting lists the links with pending replication
+	if err := c.addBackupStatus(&s); err != nil {     // the rest of the status is needed most when files are damaged
 		s.BackupCatalogError = err.Error()
 	}
 	s.UnconvertedRootKeys, _ = c.UnconvertedRootKeys() // a node that cannot read its root key reports that
@@ -183,7 +183,7 @@ func (c *Client) regionStatus(ctx context.Context, r *layout.Region) view.Region
 	s := view.RegionStatus{
 		Region:   r.Name,
 		Endpoint: "http://" + c.File.RegionAddr(r),
-		Awaited:  r.Awaits,
+		Awaited:  r.Awaited,
 	}
 	s.Leader, s.Term = c.leaderOf(r, statuses)
 	s.RecentElections = recentElections(statuses)
@@ -209,7 +209,7 @@ func (c *Client) regionStatus(ctx context.Context, r *layout.Region) view.Region
 			node.Clocks = reported.Clocks
 			node.OldSettings = reported.OldSettings
 			node.OldRootKey = reported.OldRootKey
-			node.Behind = reported.Behind
+			node.Behind = reported.NodeAhead
 			node.Disputed = reported.Disputed
 			node.Seq = reported.Seq
 			node.Digest = reported.Digest
@@ -217,9 +217,9 @@ func (c *Client) regionStatus(ctx context.Context, r *layout.Region) view.Region
 			node.IdentityError = reported.Identity.Error
 			node.Version = reported.Version
 			node.BuildID = reported.BuildID
-			node.KnownLevel = reported.KnownLevel
+			node.KnownLevel = reported.SupportedLevel
 			if n.Name == s.Leader {
-				s.Undestroyed = reported.Undestroyed
+				s.Undestroyed = reported.ShredBacklog
 				s.WritesBlocked = reported.WritesBlocked
 			}
 			s.Life = max(s.Life, reported.Life)
@@ -403,5 +403,5 @@ func (c *Client) Faults() ([]fault.Rule, error) {
 // ReplicationSettings returns the cross-Region replication settings: the configured delays (lag
 // profile) and the paused Regions.
 func (c *Client) ReplicationSettings() (replication.Settings, error) {
-	return replication.LoadSettings(c.Dir.DialsFile())
+	return replication.LoadSettings(c.Dir.ReplicationFile())
 }

@@ -86,7 +86,7 @@ func (c *Client) addVerdict(n *view.NodeStatus, v survivor.Verdict, inaccessible
 	n.NeedsKeyRing = v.NeedsRing
 	if inaccessible != nil {
 		n.Inaccessible = inaccessible.Error()
-		if fix := fileerr.Remedy(inaccessible); fix != "" {
+		if fix := fileerr.Advice(inaccessible); fix != "" {
 			n.Inaccessible += "; " + fix
 		}
 	}

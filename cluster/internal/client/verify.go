@@ -222,7 +222,7 @@ func (c *verifier) verifyNode(
 	}
 	heads := signed.of(place.Region)
 	stateMachine := observedDomain{region.Domain{Place: place}, &log.Log}
-	archivedRecords := archived.Past(ctx)
+	archivedRecords := archived.Reader(ctx)
 	replay, err := statedb.Verify(nil /* OS file system */, path, stateMachine, archivedRecords, heads...)
 	if err != nil {
 		return view.NodeVerification{}, err
@@ -246,8 +246,8 @@ func (c *verifier) verifyNode(
 	if err := nameOwners(n.Findings, path, place); err != nil {
 		return n, err
 	}
-	if replay.Unread != nil { // part of the log could not be read
-		c.Note("%s: the stored state was not compared with a replay of the event log: %v", name, replay.Unread)
+	if replay.ArchiveErr != nil { // part of the log could not be read
+		c.Note("%s: the stored state was not compared with a replay of the event log: %v", name, replay.ArchiveErr)
 	}
 	if replay.Meta.ClusterID != c.File.ID {
 		text := fmt.Sprintf("the node's state belongs to a different cluster (%q)", replay.Meta.ClusterID)
@@ -342,7 +342,7 @@ func (c *Client) stableState(ctx context.Context, name string) (path string, rel
 	if err != nil {
 		return "", nil, err
 	}
-	unhold, err := scratch.Hold(copied) // otherwise a restart of the node would delete the checkpoint
+	unhold, err := scratch.Lock(copied) // otherwise a restart of the node would delete the checkpoint
 	if err != nil {
 		return "", nil, err
 	}

@@ -36,8 +36,8 @@ var partitions = map[string]partition{
 // kmsHost captures the Region and the DNS suffix of a regional KMS host name.
 var kmsHost = regexp.MustCompile(`^kms(?:-fips)?\.([a-z]{2,}(?:-[a-z]+)+-\d+)\.(.+)$`)
 
-// OfAWS returns "" if the endpoint does not belong to AWS.
-func (e Endpoint) OfAWS() string {
+// AWSRegion returns "" if the endpoint does not belong to AWS.
+func (e Endpoint) AWSRegion() string {
 	u, err := url.Parse(e.URL)
 	if err != nil {
 		return ""
@@ -51,7 +51,7 @@ func (e Endpoint) OfAWS() string {
 
 // CheckRegions rejects malformed Region names and, for an AWS endpoint, Regions of another partition.
 func (e Endpoint) CheckRegions(regions []string) error {
-	awsRegion := e.OfAWS()
+	awsRegion := e.AWSRegion()
 	for _, region := range regions {
 		if !arn.ValidRegion(region) {
 			return fmt.Errorf("%.40q is not a Region name such as us-east-1", region)
@@ -67,7 +67,7 @@ func (e Endpoint) CheckRegions(regions []string) error {
 // url returns the address that serves region.
 func (e Endpoint) url(region string) string {
 	address := strings.TrimSuffix(e.URL, "/")
-	if awsRegion := e.OfAWS(); awsRegion != "" {
+	if awsRegion := e.AWSRegion(); awsRegion != "" {
 		return strings.Replace(address, awsRegion, region, 1)
 	}
 	return address
@@ -76,7 +76,7 @@ func (e Endpoint) url(region string) string {
 // defaultRegions returns the Regions to try if the user names none. For an AWS endpoint they are
 // its own Region, followed by others of the same partition.
 func (e Endpoint) defaultRegions() []string {
-	awsRegion := e.OfAWS()
+	awsRegion := e.AWSRegion()
 	regions := slices.Clone(partitions[arn.PartitionOf(awsRegion)].regions)
 	if awsRegion == "" {
 		return regions

@@ -17,7 +17,7 @@ func TestOfAWS(t *testing.T) {
 		"kms.us-east-1.amazonaws.com.example.com":     "",
 		"kms.us-east-1.amazonaws.eu":                  "",
 	} {
-		if got := (endpoint.Endpoint{URL: "https://" + host}).OfAWS(); got != want {
+		if got := (endpoint.Endpoint{URL: "https://" + host}).AWSRegion(); got != want {
 			t.Errorf("OfAWS(%s) = %q, want %q", host, got, want)
 		}
 	}

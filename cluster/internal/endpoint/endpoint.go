@@ -42,8 +42,8 @@ type Endpoint struct {
 	URL  string                  // an AWS URL is rewritten for each request's Region
 	Key  aws.CredentialsProvider // nil uses the dummy access key "test"
 	HTTP *http.Client            // nil uses a client that ignores redirects
-	// Heard, if set, is called after each KMS response with its error code, or "" on success.
-	Heard func(operation, code string)
+	// OnResponse, if set, is called after each KMS response with its error code, or "" on success.
+	OnResponse func(operation, code string)
 	// Retries is how often a Describe, Get or List request is repeated after throttling, a server
 	// error or a broken connection. Other operations are never repeated, because the first attempt
 	// may have taken effect. With zero, the caller sees every response.
@@ -70,8 +70,8 @@ func (a Response) String() string {
 	return a.Code + ": " + a.Message
 }
 
-// Missing reports whether the response means that the endpoint does not implement the operation.
-func (a Response) Missing() bool {
+// Unimplemented reports whether the response means that the endpoint does not implement the operation.
+func (a Response) Unimplemented() bool {
 	if a.Status == http.StatusNotImplemented {
 		return true
 	}
@@ -154,8 +154,8 @@ func (e Endpoint) send(ctx context.Context, region, operation string, input any)
 		return a, err
 	}
 	a, err = parseResponse(resp, text)
-	if err == nil && e.Heard != nil { // an optional observer of all KMS responses
-		e.Heard(operation, a.Code)
+	if err == nil && e.OnResponse != nil { // an optional observer of all KMS responses
+		e.OnResponse(operation, a.Code)
 	}
 	return a, err
 }
@@ -280,7 +280,7 @@ func (e Endpoint) List(
 	input = maps.Clone(input)
 	for range maxPages {
 		a, err := e.Call(ctx, region, operation, input)
-		if err != nil || a.Missing() {
+		if err != nil || a.Unimplemented() {
 			return err
 		}
 		if a.Code != "" {

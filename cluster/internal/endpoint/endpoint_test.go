@@ -72,8 +72,8 @@ func TestErrorResponseFormats(t *testing.T) {
 		{stub(200, ""), "accepted", false},
 	} {
 		a, err := c.e.Call(t.Context(), "us-east-1", "DescribeKey", map[string]any{})
-		if err != nil || a.String() != c.want || a.Missing() != c.missing {
-			t.Errorf("%v, missing %t, %v; want %s", a, a.Missing(), err, c.want)
+		if err != nil || a.String() != c.want || a.Unimplemented() != c.missing {
+			t.Errorf("%v, missing %t, %v; want %s", a, a.Unimplemented(), err, c.want)
 		}
 	}
 }

@@ -52,7 +52,7 @@ func transient(a Response, err error) bool {
 		return errors.As(err, new(timeoutError)) || errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) ||
 			errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE)
 	}
-	return a.Code == "ThrottlingException" || (a.Status >= http.StatusInternalServerError && !a.Missing())
+	return a.Code == "ThrottlingException" || (a.Status >= http.StatusInternalServerError && !a.Unimplemented())
 }
 
 // timeoutError reports that one attempt exceeded requestTimeout.

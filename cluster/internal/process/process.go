@@ -36,17 +36,17 @@ type Program struct {
 	Path string   // path of the executable
 	Name string   // argv[0] of the new process
 	Env  []string // environment; nil inherits this process's
-	// Keeper runs the nodes of a single-process cluster. If it is nil, each node is a separate
+	// Runner runs the nodes of a single-process cluster. If it is nil, each node is a separate
 	// process.
-	Keeper Keeper
+	Runner NodeRunner
 	// Network is used to connect to the cluster's processes. Nil means TCP.
 	Network network.Network
 	// LocalNodes lists the nodes that run in this process. It may be nil.
 	LocalNodes *forward.LocalNodes
 }
 
-// Keeper starts and stops individual nodes that share one process.
-type Keeper interface {
+// NodeRunner starts and stops individual nodes that share one process.
+type NodeRunner interface {
 	// StartNode starts a stopped node. It may return before the node serves requests.
 	StartNode(ctx context.Context, name string) error
 	// EndNode stops a node, gracefully unless kill is set. It returns once the node has stopped and
@@ -122,9 +122,9 @@ func CheckFormat(d layout.Dir) error {
 
 // Process is a live process of a cluster.
 type Process struct {
-	PID    int
-	Paused bool // stopped by SIGSTOP
-	Shared bool // this one process runs the whole cluster
+	PID          int
+	Paused       bool // stopped by SIGSTOP
+	WholeCluster bool // this one process runs the whole cluster
 
 	start          string // from the pid file
 	inspectedStart string // differs from start if ps has printed it in another time zone
@@ -201,7 +201,7 @@ func (r Role) Find() (Process, bool) {
 		start:          f.Start,
 		inspectedStart: info.Start,
 		Paused:         info.Paused,
-		Shared:         f.Shared != "",
+		WholeCluster:   f.Shared != "",
 	}, true
 }
 
@@ -407,7 +407,7 @@ const maxLogBytes = 32 << 20
 // the node's log file, so that `meridian logs` can find the output. On other hosts it returns out,
 // because Start already redirects output to that file.
 func (r Role) TeeLog(out io.Writer) (_ io.Writer, end func(), err error) {
-	if _, err := os.Stat(r.dir.Joined()); err != nil {
+	if _, err := os.Stat(r.dir.JoinedCert()); err != nil {
 		return out, func() {}, nil
 	}
 	f, err := os.OpenFile(r.log, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o640)

@@ -79,7 +79,7 @@ func TestSharedRoleIgnoresCopiedDir(t *testing.T) {
 	if err := r.Share(); err != nil {
 		t.Fatal(err)
 	}
-	if p, alive := r.Find(); !alive || !p.Shared || p.PID != os.Getpid() {
+	if p, alive := r.Find(); !alive || !p.WholeCluster || p.PID != os.Getpid() {
 		t.Errorf("Find: alive = %v, process = %+v; want this process, shared", alive, p)
 	}
 	text, err := os.ReadFile(d.SupervisorFile())

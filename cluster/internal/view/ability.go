@@ -164,14 +164,14 @@ func supportsRotation(s *adminapi.KeyState) bool {
 // manageable reports whether a key accepts management requests in this Region: it is enabled, and
 // not halted, recovering or handing off the primary role.
 func manageable(s *adminapi.KeyState) bool {
-	return s.Own.State == "Enabled" && s.Own.Halted == "" && len(s.Own.Awaits) == 0 && s.Shared.Handoff == ""
+	return s.Own.State == "Enabled" && s.Own.Halted == "" && len(s.Own.AwaitedRegions) == 0 && s.Shared.Handoff == ""
 }
 
 // setPromote fills in Promote: whether the Region could become the key's primary.
 func (a *Ability) setPromote(s, primary *adminapi.KeyState) {
-	intact := s.Own.Complete && s.Own.Halted == "" && len(s.Own.Awaits) == 0
+	intact := s.Own.Complete && s.Own.Halted == "" && len(s.Own.AwaitedRegions) == 0
 	eligible := intact && slices.Contains([]string{"Enabled", "Disabled", "Updating"}, s.Own.State)
-	seenEnabled := func(k adminapi.KnownStatus) bool { return k.From == s.Region && k.State == "Enabled" }
+	seenEnabled := func(k adminapi.ReplicaStatus) bool { return k.From == s.Region && k.State == "Enabled" }
 	switch {
 	case s.Own.Role == "PRIMARY":
 		a.Promote = AlreadyPrimary
@@ -181,7 +181,7 @@ func (a *Ability) setPromote(s, primary *adminapi.KeyState) {
 		a.Promote = Yes
 	case primary == nil, !manageable(primary), s.Own.State != "Enabled", !listed(primary.Shared, s.Region):
 		a.Promote = No
-	case slices.ContainsFunc(primary.Own.Knows, seenEnabled):
+	case slices.ContainsFunc(primary.Own.ReplicaStatuses, seenEnabled):
 		a.Promote = Yes
 	default:
 		a.Promote = No

@@ -44,7 +44,7 @@ func ClocksOf(clocks []adminapi.Clock, offsetSeconds int64) Clocks {
 			Overdue:       k.Overdue,
 		}
 		if k.Next != nil {
-			r.Next = &NextDue{Time: formatMillis(k.Next.AtMillis), Key: k.Next.Key, What: k.Next.What}
+			r.Next = &NextDue{Time: formatMillis(k.Next.AtMillis), Key: k.Next.Key, What: k.Next.Action}
 		}
 		c.Regions = append(c.Regions, r)
 	}

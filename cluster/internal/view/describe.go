@@ -125,7 +125,7 @@ func (c *Comparison) analyze() {
 		}
 		if l := lags.missingRecord(s.Region); l != nil {
 			c.Behind = append(c.Behind, fmt.Sprintf("%s is behind %s: it has version %s, and the newest is %s",
-				l.To, l.From, l.Has, l.Newest))
+				l.To, l.From, l.Received, l.Newest))
 		}
 		for j := range i {
 			c.checkAgreement(&c.States[j], s)

@@ -23,14 +23,14 @@ func state(region, version string, change func(*adminapi.KeyState)) adminapi.Key
 		Shared: &adminapi.SharedState{
 			Version: version, Writer: "us-east-1", Primary: "us-east-1", Account: "000000000000", MultiRegion: true,
 			Spec: "SYMMETRIC_DEFAULT", Usage: "ENCRYPT_DECRYPT", Origin: "AWS_KMS",
-			Members:   []adminapi.ListedMember{{Region: "eu-west-1", Inc: "1.1"}, {Region: "us-east-1", Inc: "1.0"}},
+			Members:   []adminapi.ListedMember{{Region: "eu-west-1", Incarnation: "1.1"}, {Region: "us-east-1", Incarnation: "1.0"}},
 			Materials: []adminapi.Material{{ID: strings.Repeat("ab", 32), Number: 1}},
 			Current:   strings.Repeat("ab", 32),
 		},
-		Own: &adminapi.OwnState{Role: "REPLICA", State: "Enabled", Complete: true, Inc: "1.1", SV: 2, Held: []string{strings.Repeat("ab", 32)}},
+		Own: &adminapi.OwnState{Role: "REPLICA", State: "Enabled", Complete: true, Incarnation: "1.1", StatusVersion: 2, Held: []string{strings.Repeat("ab", 32)}},
 	}
 	if region == "us-east-1" {
-		s.Own.Role, s.Own.Inc = "PRIMARY", "1.0"
+		s.Own.Role, s.Own.Incarnation = "PRIMARY", "1.0"
 	}
 	if change != nil {
 		change(&s)
@@ -41,14 +41,14 @@ func state(region, version string, change func(*adminapi.KeyState)) adminapi.Key
 func rotated(s *adminapi.KeyState) {
 	s.Shared.Materials = append(s.Shared.Materials, adminapi.Material{ID: strings.Repeat("cd", 32), Number: 2})
 	s.Shared.Pending = strings.Repeat("cd", 32)
-	s.Own.Owes = []adminapi.PendingMessage{{To: "eu-west-1", What: "record"}}
-	s.Own.Knows = []adminapi.KnownStatus{{From: "eu-west-1", Inc: "1.1", SV: 2, State: "Enabled", Applied: "1.2", Held: 1}}
+	s.Own.Obligations = []adminapi.PendingMessage{{To: "eu-west-1", Kind: "record"}}
+	s.Own.ReplicaStatuses = []adminapi.ReplicaStatus{{From: "eu-west-1", Incarnation: "1.1", StatusVersion: 2, State: "Enabled", Applied: "1.2", Held: 1}}
 }
 
 func TestPeerStatusShowsConsent(t *testing.T) {
 	replica := family.Status{From: "eu-west-1", SV: 3, State: family.Enabled, Ready: 1}
 	var s adminapi.KeyState
-	s.Fill(&keyengine.Inspection{Local: &family.MemberState{View: []family.Status{replica}}})
+	s.Fill(&keyengine.Inspection{Local: &family.MemberState{Statuses: []family.Status{replica}}})
 	if got := peerStatus(s.Own); !strings.Contains(got, "Updating at") {
 		t.Errorf("got %q, want Updating", got)
 	}

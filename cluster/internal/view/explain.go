@@ -23,7 +23,7 @@ func Reasons(r adminapi.ExplainResponse) string {
 		if r.Message != "" { // for a served request, the caller shows the response's own error
 			escape.Fprintf(&b, "the policy would be rejected: %s\n", r.Message)
 		}
-		for _, line := range r.Wrong {
+		for _, line := range r.Problems {
 			escape.Fprintf(&b, "problem: %s\n", line)
 		}
 		return b.String()
@@ -46,7 +46,7 @@ func Reasons(r adminapi.ExplainResponse) string {
 			escape.Fprintf(&b, "%s %s\n", line[0], line[1])
 		}
 	}
-	for _, n := range r.Near {
+	for _, n := range r.NearMisses {
 		effect := ""
 		if n.Deny {
 			effect = " (Deny)"

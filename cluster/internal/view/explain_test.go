@@ -13,7 +13,7 @@ func TestReasonsOfInvalidPolicy(t *testing.T) {
 		"malformed": "the policy would be rejected: malformed\nproblem: line 3\n",
 		"":          "problem: line 3\n",
 	} {
-		e := region.Explanation{Reason: region.InvalidPolicy, Message: message, Wrong: []string{"line 3"}}
+		e := region.Explanation{Reason: region.InvalidPolicy, Message: message, Problems: []string{"line 3"}}
 		if got := view.Reasons(adminapi.ExplainResponse{Explanation: e}); got != want {
 			t.Errorf("got %q, want %q", got, want)
 		}

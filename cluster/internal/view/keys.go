@@ -46,9 +46,9 @@ type KeyCell struct {
 	Version string   `json:"version"`
 	Aliases []string `json:"aliases,omitempty"`
 	Behind  bool     `json:"behind,omitempty"` // another Region has a newer key record
-	// Promised means that a replica was requested for this Region but has not arrived yet. If set,
+	// Requested means that a replica was requested for this Region but has not arrived yet. If set,
 	// the other fields are empty.
-	Promised bool `json:"promised,omitempty"`
+	Requested bool `json:"promised,omitempty"`
 }
 
 // KeysOf builds the key table from per-Region key states. It omits deleted keys.
@@ -81,7 +81,7 @@ func (k *Keys) count(l *KeyLag) {
 		k.Behind = append(k.Behind, KeysBehind{From: l.From, To: l.To})
 	}
 	k.Behind[i].Keys++
-	if l.Has == "" {
+	if l.Received == "" {
 		k.Behind[i].NewReplica = l.Key
 	}
 }
@@ -123,9 +123,9 @@ func (f *keyFamily) row(regions, silent []string, lags KeyLags) (row KeyRow, exi
 				Behind: lags.missingRecord(region) != nil,
 			}
 		case s == nil && listed(newest, region) && !slices.Contains(silent, region):
-			cell = &KeyCell{Promised: true}
+			cell = &KeyCell{Requested: true}
 		}
-		row.Differs = row.Differs || (cell != nil && (cell.Behind || cell.Promised))
+		row.Differs = row.Differs || (cell != nil && (cell.Behind || cell.Requested))
 		row.Members = append(row.Members, cell)
 	}
 	return row, exists

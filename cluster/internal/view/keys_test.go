@@ -40,7 +40,7 @@ func TestKeysOf(t *testing.T) {
 			switch {
 			case m == nil:
 				got.WriteString(" -")
-			case m.Promised:
+			case m.Requested:
 				got.WriteString(" promised")
 			default:
 				fmt.Fprintf(&got, " %s/%s/%v", m.Role, m.State, m.Behind)

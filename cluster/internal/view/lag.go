@@ -28,7 +28,7 @@ func (l Lags) Text() string {
 			switch {
 			case l.Paused:
 				link = "paused"
-			case l.Cut:
+			case l.Partitioned:
 				link = "cut"
 			case l.LinkUp:
 				link = "up"
@@ -41,9 +41,9 @@ func (l Lags) Text() string {
 	})
 }
 
-// MarkCuts marks the links that an injected partition has cut. Without it, such a link would appear
+// MarkPartitions marks the links that an injected partition has cut. Without it, such a link would appear
 // up for the five seconds that a leader needs to detect the failure.
-func (l Lags) MarkCuts(faults []fault.Rule) {
+func (l Lags) MarkPartitions(faults []fault.Rule) {
 	for i := range l {
 		from, to := l[i].From, l[i].To
 		// A one-way partition counts too, because it blocks either requests or responses.
@@ -53,7 +53,7 @@ func (l Lags) MarkCuts(faults []fault.Rule) {
 			return f.Kind == fault.Partition && (forward || backward)
 		}
 		if slices.ContainsFunc(faults, blocks) {
-			l[i].Cut, l[i].LinkUp = true, false
+			l[i].Partitioned, l[i].LinkUp = true, false
 		}
 	}
 }
@@ -140,7 +140,7 @@ func (l KeyLags) Text(limit int) string {
 				behind += " (paused)"
 			}
 			row("%s\t%s\t%s\t%s\t%s\t%d\t%d\t%d\t%s",
-				l.Key, l.From, l.To, orDash(l.Has), orDash(l.Newest), l.Records, l.Statuses, l.Materials, behind)
+				l.Key, l.From, l.To, orDash(l.Received), orDash(l.Newest), l.Records, l.Statuses, l.Materials, behind)
 		}
 	}) + more
 }
@@ -167,7 +167,7 @@ type KeyLag struct {
 	Key       string `json:"key"` // key ID
 	From      string `json:"from"`
 	To        string `json:"to"`
-	Has       string `json:"has"`       // key record version at To; empty if To does not have the key
+	Received  string `json:"has"`       // key record version at To; empty if To does not have the key
 	Newest    string `json:"newest"`    // key record version at From
 	Records   int    `json:"records"`   // number of key record versions that To has not received
 	Statuses  int    `json:"statuses"`  // number of From's status reports that the primary at To has not received
@@ -231,9 +231,9 @@ func (f *keyFamily) recordLags(newest *adminapi.KeyState) (lags []*KeyLag) {
 		l := &KeyLag{Key: f.key, From: newest.Region, To: to, Newest: newest.Shared.Version, Pending: pending}
 		receiver := f.at(to) // nil if that Region does not have the key
 		if receiver != nil {
-			l.Has = receiver.Shared.Version
+			l.Received = receiver.Shared.Version
 		}
-		if timeline.Older(l.Has, l.Newest) {
+		if timeline.Older(l.Received, l.Newest) {
 			l.Records = 1 // a lower bound, which KeyLag.Count refines from the event log
 		}
 		// Imported material is never replicated, and a removed replica gets no material.
@@ -261,26 +261,26 @@ func (f *keyFamily) statusLags(primary *adminapi.KeyState) (lags []*KeyLag) {
 		// Count only a replica that reports to this primary: each must know the other, and the replica
 		// must not be halted by an invariant violation or waiting for peers after losing part of its log.
 		isMember := replica.Shared.Primary == primary.Region && listed(primary.Shared, replica.Region)
-		suspended := replica.Own.Halted != "" || len(replica.Own.Awaits) > 0
+		suspended := replica.Own.Halted != "" || len(replica.Own.AwaitedRegions) > 0
 		if !isMember || suspended {
 			continue
 		}
 		l := &KeyLag{
-			Key:     f.key,
-			From:    replica.Region,
-			To:      primary.Region,
-			Has:     primary.Shared.Version,
-			Newest:  replica.Shared.Version,
-			Pending: hasPendingUpdate(replica, primary.Region),
+			Key:      f.key,
+			From:     replica.Region,
+			To:       primary.Region,
+			Received: primary.Shared.Version,
+			Newest:   replica.Shared.Version,
+			Pending:  hasPendingUpdate(replica, primary.Region),
 		}
-		for _, report := range primary.Own.Knows { // the latest report that it has from each replica
+		for _, report := range primary.Own.ReplicaStatuses { // the latest report that it has from each replica
 			// The incarnation (Inc) tells this replica from a deleted one in the same Region.
-			if report.From == replica.Region && report.Inc == replica.Own.Inc {
-				l.knownSV = report.SV
+			if report.From == replica.Region && report.Incarnation == replica.Own.Incarnation {
+				l.knownSV = report.StatusVersion
 			}
 		}
-		if replica.Own.SV > l.knownSV {
-			l.Statuses = int(replica.Own.SV - l.knownSV)
+		if replica.Own.StatusVersion > l.knownSV {
+			l.Statuses = int(replica.Own.StatusVersion - l.knownSV)
 		}
 		lags = append(lags, l)
 	}
@@ -288,7 +288,7 @@ func (f *keyFamily) statusLags(primary *adminapi.KeyState) (lags []*KeyLag) {
 }
 
 func hasPendingUpdate(s *adminapi.KeyState, to string) bool {
-	return slices.ContainsFunc(s.Own.Owes, func(o adminapi.PendingMessage) bool { return o.To == to })
+	return slices.ContainsFunc(s.Own.Obligations, func(o adminapi.PendingMessage) bool { return o.To == to })
 }
 
 // Count sets Records and BehindMillis from the sending Region's events for the key. The now
@@ -316,7 +316,7 @@ func (l *KeyLag) Count(events []adminapi.Event, now int64) {
 // received. For a key record, it also increments *records.
 func (l *KeyLag) unreplicated(e *adminapi.Event, records *int) bool {
 	payload := logevent.Decode(e)
-	if l.Records > 0 && payload.Record != nil && timeline.Older(l.Has, payload.Record.Version) {
+	if l.Records > 0 && payload.Record != nil && timeline.Older(l.Received, payload.Record.Version) {
 		*records++
 		return true
 	}

@@ -26,7 +26,7 @@ type Loss struct {
 	SingleRegion int       `json:"singleRegion"` // number of single-Region keys, which are never replicated
 	Keys         int       `json:"keys"`         // number of multi-Region keys in the Region
 	Lost         []Lost    `json:"lost"`
-	Without      []Ability `json:"without"` // without the Region, per multi-Region key and surviving member
+	Abilities    []Ability `json:"without"` // without the Region, per multi-Region key and surviving member
 
 	// Reimport has the IDs of the keys with imported material that no other Region holds. That is not in Lost,
 	// because the key's owner can import it into a replica again.
@@ -35,9 +35,9 @@ type Loss struct {
 
 // Lost describes one part of a key that would be lost with a Region.
 type Lost struct {
-	Key  string `json:"key"` // key ID
-	What string `json:"what"`
-	Says string `json:"says"`
+	Key         string `json:"key"` // key ID
+	What        string `json:"what"`
+	Description string `json:"says"`
 }
 
 // Losses is the result of `meridian loss`.
@@ -71,7 +71,7 @@ func (l *Loss) text(limit int) string {
 		list, more := limitRows(l.Lost, limit)
 		b.WriteString(Table(func(row func(string, ...any)) {
 			for _, lost := range list {
-				row("  %s\t%s\t%s", lost.Key, lost.What, lost.Says)
+				row("  %s\t%s\t%s", lost.Key, lost.What, lost.Description)
 			}
 		}) + more)
 	}
@@ -83,11 +83,11 @@ func (l *Loss) text(limit int) string {
 		keys := Count(l.SingleRegion, "single-Region key")
 		fmt.Fprintf(&b, "%s: %s %s not replicated and would be lost\n", l.Region, keys, verb)
 	}
-	if len(l.Without) == 0 { // no primary or replica would survive
+	if len(l.Abilities) == 0 { // no primary or replica would survive
 		return b.String()
 	}
 	fmt.Fprintf(&b, "without %s:\n", l.Region)
-	list, more := limitRows(l.Without, limit)
+	list, more := limitRows(l.Abilities, limit)
 	b.WriteString(Table(func(row func(string, ...any)) {
 		row("  KEY\tIN\tROLE\tSTATE\tENCRYPT\tDECRYPT\tSIGN\tREPLICATE\tROTATE\tPROMOTE\tWHY")
 		for _, w := range list {
@@ -96,7 +96,7 @@ func (l *Loss) text(limit int) string {
 		}
 	}) + more)
 	fmt.Fprintf(&b, "This table covers only key material and state. To check aliases, grants and policies too, run:\n"+
-		"  meridian loss %s --ready-in %s\n", l.Region, l.Without[0].Region)
+		"  meridian loss %s --ready-in %s\n", l.Region, l.Abilities[0].Region)
 	return b.String()
 }
 
@@ -115,7 +115,7 @@ func LossesOf(targets, all, silent []string, states []adminapi.KeyState, single 
 			Responded:    responded,
 			SingleRegion: single[region],
 			Lost:         []Lost{},
-			Without:      []Ability{},
+			Abilities:    []Ability{},
 			Silent:       otherSilent, // these may have a copy of data that appears lost
 		}
 		for i := range keys {
@@ -130,7 +130,7 @@ func LossesOf(targets, all, silent []string, states []adminapi.KeyState, single 
 			if key.needsReimport(region) {
 				l.Reimport = append(l.Reimport, key.key)
 			}
-			l.Without = append(l.Without, key.abilitiesWithout(region, all)...)
+			l.Abilities = append(l.Abilities, key.abilitiesWithout(region, all)...)
 		}
 		losses = append(losses, l)
 	}
@@ -146,14 +146,14 @@ func (f *keyFamily) lost(region string) (list []Lost) {
 	others := f.otherMembers(local)
 	if !usableElsewhere(local, others) {
 		const impact = "no other Region has a usable replica: the key could no longer decrypt or sign"
-		return []Lost{{What: LostKey, Says: impact}}
+		return []Lost{{What: LostKey, Description: impact}}
 	}
 	list = append(list, lostMaterials(local, others)...)
 	newest := f.newest(func(r string) bool { return r != region })
 	if newest != nil && timeline.Older(newest.Shared.Version, local.Shared.Version) {
 		impact := fmt.Sprintf("key record version %s has not been replicated (other Regions have up to %s): %s",
 			local.Shared.Version, newest.Shared.Version, changes(local, newest))
-		list = append(list, Lost{What: LostVersions, Says: impact})
+		list = append(list, Lost{What: LostVersions, Description: impact})
 	}
 	return append(list, f.lostHandoff(local)...)
 }
@@ -203,7 +203,7 @@ func lostMaterials(local *adminapi.KeyState, others []*adminapi.KeyState) (list 
 				"nothing is encrypted under it yet, so only the rotation is lost"
 		}
 		text := fmt.Sprintf("key material %s exists in no other Region; %s", shortID(id), impact)
-		list = append(list, Lost{What: LostMaterial, Says: text})
+		list = append(list, Lost{What: LostMaterial, Description: text})
 	}
 	return list
 }
@@ -229,7 +229,7 @@ func (f *keyFamily) lostHandoff(local *adminapi.KeyState) []Lost {
 	switch {
 	case local.Own.Role == "PRIMARY" && to != "":
 		const impact = "that Region would stay a replica, and the key would have no primary"
-		return []Lost{{What: LostHandoff, Says: "the handoff to " + to + " is not acknowledged: " + impact}}
+		return []Lost{{What: LostHandoff, Description: "the handoff to " + to + " is not acknowledged: " + impact}}
 	case local.Shared.Primary == local.Region || local.Shared.Writer != local.Region:
 		return nil
 	}
@@ -239,5 +239,5 @@ func (f *keyFamily) lostHandoff(local *adminapi.KeyState) []Lost {
 		}
 	}
 	const text = "the primary role was handed to %s, which has not received the update: the key would have no primary"
-	return []Lost{{What: LostHandoff, Says: fmt.Sprintf(text, local.Shared.Primary)}}
+	return []Lost{{What: LostHandoff, Description: fmt.Sprintf(text, local.Shared.Primary)}}
 }

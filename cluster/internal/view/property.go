@@ -67,18 +67,18 @@ func properties() []property {
 		// A member is complete once it has held every key material.
 		{name: "complete", own: func(s *own) string { return textIf(s.Complete, "yes") + textIf(!s.Complete, "no") }},
 		// The incarnation tells a re-created replica from a deleted one.
-		{name: "incarnation", own: func(s *own) string { return s.Inc }},
+		{name: "incarnation", own: func(s *own) string { return s.Incarnation }},
 		// A status is a replica's numbered report of its own state to the primary.
 		{name: "status no.", label: "status version", own: statusVersion},
 		{name: "holds", label: "materials held", own: func(s *own) string { return lines(s.Held, shortID) }},
 		{name: "imported", own: func(s *own) string { return lines(s.Imports, imported) }},
-		{name: "owes", label: "unacknowledged", own: func(s *own) string { return lines(s.Owes, formatPending) }},
+		{name: "owes", label: "unacknowledged", own: obligations},
 		{name: "has heard", label: "peer status", own: peerStatus},
 		{name: "hand-over", label: "handoff", own: func(s *own) string { return s.Handoff }},
 		// An invariant violation halts a key. After a loss of log records, it waits for its peer Regions.
 		{name: "halted", own: func(s *own) string { return s.Halted }},
-		{name: "waits to hear", label: "waiting for", own: func(s *own) string { return strings.Join(s.Awaits, "\n") }},
-		{name: "role went", label: "past handoffs", own: func(s *own) string { return lines(s.Handovers, handoff) }},
+		{name: "waits to hear", label: "waiting for", own: awaitedRegions},
+		{name: "role went", label: "past handoffs", own: func(s *own) string { return lines(s.Handoffs, handoff) }},
 		{name: "created", own: func(s *own) string { return shortTime(s.CreatedAt) }},
 		{name: "description", user: func(s *own) []string { return []string{s.Description} }},
 		{name: "policy", own: policy},
@@ -106,13 +106,17 @@ func lines[T any](list []T, show func(T) string) string {
 	return strings.Join(shown, "\n")
 }
 
+func obligations(o *own) string    { return lines(o.Obligations, formatPending) }
+func awaitedRegions(o *own) string { return strings.Join(o.AwaitedRegions, "\n") }
+
 func members(s *adminapi.SharedState) string {
-	return lines(s.Members, func(m adminapi.ListedMember) string { return m.Region + " " + m.Inc + departureText(m) })
+	format := func(m adminapi.ListedMember) string { return m.Region + " " + m.Incarnation + departureText(m) }
+	return lines(s.Members, format)
 }
 
 func membersText(s *adminapi.SharedState) string {
 	return lines(s.Members, func(m adminapi.ListedMember) string {
-		return m.Region + departureText(m) + "\n  added in " + m.Inc
+		return m.Region + departureText(m) + "\n  added in " + m.Incarnation
 	})
 }
 
@@ -131,9 +135,11 @@ func materials(s *adminapi.SharedState) string {
 	})
 }
 
-func statusVersion(s *adminapi.OwnState) string { return textIf(s.SV > 0, fmt.Sprint(s.SV)) }
+func statusVersion(s *adminapi.OwnState) string {
+	return textIf(s.StatusVersion > 0, fmt.Sprint(s.StatusVersion))
+}
 
-func peerStatus(s *adminapi.OwnState) string { return lines(s.Knows, formatKnownStatus) }
+func peerStatus(s *adminapi.OwnState) string { return lines(s.ReplicaStatuses, formatKnownStatus) }
 
 func rotation(s *adminapi.SharedState) string {
 	if s.Rotation == nil {
@@ -156,13 +162,13 @@ func imported(m adminapi.Imported) string {
 	return shortID(m.ID) + textIf(m.ValidTo != "", " until "+m.ValidTo)
 }
 
-func formatPending(o adminapi.PendingMessage) string { return o.What + " to " + o.To }
+func formatPending(o adminapi.PendingMessage) string { return o.Kind + " to " + o.To }
 
-func formatKnownStatus(k adminapi.KnownStatus) string {
+func formatKnownStatus(k adminapi.ReplicaStatus) string {
 	if k.Ready > 0 && k.State == "Enabled" { // State is the stored one, which the API shows as Updating
 		k.State = "Updating"
 	}
-	return fmt.Sprintf("%s: %d\n  %s at %s", k.From, k.SV, k.State, k.Applied)
+	return fmt.Sprintf("%s: %d\n  %s at %s", k.From, k.StatusVersion, k.State, k.Applied)
 }
 
 func handoff(c adminapi.HandoffRecord) string { return fmt.Sprintf("%d: to %s", c.Epoch, c.To) }

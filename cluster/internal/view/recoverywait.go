@@ -40,7 +40,7 @@ func (s *Status) recoveryBlockers(r *RegionStatus) []string {
 	isReachable := func(name string) bool {
 		peer := s.regionNamed(name)
 		isDown := func(l relay.Lag) bool { return l.From == r.Region && l.To == name && l.StaysDown }
-		return peer != nil && peer.Leader != "" && !slices.ContainsFunc(s.Waiting, isDown)
+		return peer != nil && peer.Leader != "" && !slices.ContainsFunc(s.PendingLinks, isDown)
 	}
 	blockers := slices.DeleteFunc(slices.Clone(r.RecoveryWait.Awaited), isReachable)
 	if len(blockers) > 0 {

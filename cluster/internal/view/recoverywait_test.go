@@ -27,7 +27,7 @@ func TestRecoveryWaitAdvice(t *testing.T) {
 				{Region: "cut", Leader: "cut/1", Nodes: []NodeStatus{{State: Running}}},
 				{Region: "down", Nodes: []NodeStatus{{State: Stopped}}},
 			},
-			Waiting: Lags{{From: "restored", To: "cut", StaysDown: true}},
+			PendingLinks: Lags{{From: "restored", To: "cut", StaysDown: true}},
 		}
 		var got []string
 		for _, a := range s.recoveryWaitAdvice(&s.Regions[0]) {

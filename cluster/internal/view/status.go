@@ -45,7 +45,7 @@ type Status struct {
 	Faults             []fault.Rule         `json:"faults"`
 	LagProfile         string               `json:"lagProfile"`            // the active one's name; empty if none
 	SyncPaused         []string             `json:"syncPaused,omitempty"`  // Regions whose replication is paused
-	Waiting            Lags                 `json:"waiting"`               // links with pending replication
+	PendingLinks       Lags                 `json:"waiting"`               // links with pending replication
 	DevelopmentKeys    sessions.Development `json:"developmentKeys"`       // whether the access key "test" works
 	BackupsLate        bool                 `json:"backupsLate,omitempty"` // scheduled backups are overdue
 	DiskFull           bool                 `json:"diskFull,omitempty"`    // the cluster directory's disk is full
@@ -137,7 +137,7 @@ type RegionStatus struct {
 	RecoveryWait *keyengine.RecoveryWait `json:"recoveryWait,omitempty"`
 	// Undestroyed reports incomplete crypto-shredding: deleted key material that some nodes,
 	// usually ones that were offline, could still decrypt from old files.
-	Undestroyed *adminapi.Undestroyed `json:"undestroyed,omitempty"`
+	Undestroyed *adminapi.ShredBacklog `json:"undestroyed,omitempty"`
 }
 
 // NodeStatus is the status of one node.
@@ -266,7 +266,7 @@ func (s *Status) writeConditions(b *strings.Builder) {
 		writeLabeled(b, "seeding", "requests for the keys and aliases of a seed file wait until it is applied")
 	}
 	writeLabeled(b, "replication paused", s.SyncPaused...)
-	for _, l := range s.Waiting {
+	for _, l := range s.PendingLinks {
 		writeLabeled(b, "waiting", l.From+" has pending replication to "+l.To+": "+backlogText(&l))
 	}
 	if s.ClockOffsetSeconds > 0 {
@@ -484,10 +484,10 @@ func (s *Status) identities() (lines []string) {
 // developmentKeys describes whether the access key "test" is accepted, and from which hosts.
 func (s *Status) developmentKeys() []string {
 	switch keys := s.DevelopmentKeys; {
-	case !keys.Work:
-		return []string{"off: " + keys.Why}
-	case keys.Why != "":
-		return []string{"ON, although " + keys.Why}
+	case !keys.Enabled:
+		return []string{"off: " + keys.Reason}
+	case keys.Reason != "":
+		return []string{"ON, although " + keys.Reason}
 	}
 	return []string{"on, for this host only"}
 }

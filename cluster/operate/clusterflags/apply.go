@@ -134,14 +134,14 @@ func createSeeds(ctx context.Context, c *operate.Cluster, keys *seed.File) error
 // access key, because it has no identity file and development keys are disabled.
 func checkUsableCredentials(c *operate.Cluster) error {
 	keys, err := c.Client().DevelopmentKeys()
-	if err != nil || keys.Work {
+	if err != nil || keys.Enabled {
 		return err
 	}
 	if _, err := os.Stat(c.Dir.IdentityFile()); err == nil {
 		return nil
 	}
 	return fmt.Errorf("%w: the cluster would reject every client, because the access key %s is disabled: %s. "+
-		"Alternatively, define access keys with --identity", operate.ErrUsage, view.DevAccessKey, keys.Why)
+		"Alternatively, define access keys with --identity", operate.ErrUsage, view.DevAccessKey, keys.Reason)
 }
 
 // setLag applies the --lag profile if p is not nil, then warns if replication is delayed or paused.

@@ -21,7 +21,7 @@ const AccessCodeTTL = 12 * time.Hour
 // act as every account's root anyway.
 func AccessCodeRequired(c *client.Client) bool {
 	keys, err := c.DevelopmentKeys()
-	return err != nil || !keys.Work
+	return err != nil || !keys.Enabled
 }
 
 // IssueAccessCode returns the cluster's access code, and rotates it after half its lifetime. The code is

@@ -57,7 +57,7 @@ func advanceClock(r request, a Advance) (Clock, error) {
 	clock := clockOf(r.cluster)
 	clock.Due = due
 	switch {
-	case errors.Is(err, operate.ErrAway): // a stopped Region's clock catches up when it starts
+	case errors.Is(err, operate.ErrRegionUnreachable): // a stopped Region's clock catches up when it starts
 		clock.Warning = withoutPrefix(err, operate.ErrUnknown)
 	case err != nil:
 		failure := asError(err)

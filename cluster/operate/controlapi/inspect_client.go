@@ -66,7 +66,7 @@ func (r remoteInspector) KeyStates(
 }
 
 func (r remoteInspector) Explain(
-	ctx context.Context, region string, q adminapi.Question,
+	ctx context.Context, region string, q adminapi.AuthQuery,
 ) (adminapi.ExplainResponse, error) {
 	return call[adminapi.ExplainResponse](ctx, r.api, http.MethodPost, "/explain?region="+url.QueryEscape(region), q)
 }

@@ -149,7 +149,7 @@ func (s *Server) getKeyState(r request, _ none) (json.RawMessage, error) {
 	return asJSON(Inspect(in.Client).KeyStates(r.Context(), in.regions, key, at))
 }
 
-func (s *Server) explain(r request, q adminapi.Question) (json.RawMessage, error) {
+func (s *Server) explain(r request, q adminapi.AuthQuery) (json.RawMessage, error) {
 	in, err := s.newInspection(r, "region")
 	if err != nil {
 		return nil, err

@@ -41,7 +41,7 @@ func getReplication(r request, _ none) (Replication, error) {
 	c := r.cluster.Client()
 	lags, unreachable := c.Lag(r.Context())
 	faults, err := c.Faults()
-	lags.MarkCuts(faults)
+	lags.MarkPartitions(faults)
 	return Replication{Links: lags, Unreachable: unreachable, Halted: c.HaltedKeys(r.Context())}, err
 }
 

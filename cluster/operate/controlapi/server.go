@@ -90,8 +90,8 @@ func NewGateway(
 	}
 	// Add the API to the gateway's extra routes (Also), and keep the caller's.
 	api := s.handler(admit) // admit is the access check for requests from the network
-	callerRoutes := config.Also
-	config.Also = func(mux *http.ServeMux) {
+	callerRoutes := config.ExtraRoutes
+	config.ExtraRoutes = func(mux *http.ServeMux) {
 		mux.Handle(Prefix+"/", api)
 		mux.HandleFunc("POST "+ResetPath, s.serveReset)
 		if callerRoutes != nil {

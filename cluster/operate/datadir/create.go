@@ -85,7 +85,7 @@ func Create(d layout.Dir, fill func(layout.Dir) error, beforeStep func(name stri
 	// fails, the next call retries it.
 	defer s.rollBack()
 	if fileerr.IgnoresModes(temp) {
-		return fmt.Errorf("%s: %w; %s", d, fileerr.ErrNoModes, fileerr.Remedy(fileerr.ErrNoModes))
+		return fmt.Errorf("%s: %w; %s", d, fileerr.ErrNoModes, fileerr.Advice(fileerr.ErrNoModes))
 	}
 	if err := os.Mkdir(string(s.contents()), 0o700); err != nil {
 		return err

@@ -17,7 +17,7 @@ func TestJoinedMachineWithGlobCharactersInPath(t *testing.T) {
 	if err := layout.WriteNode(d.Node(name), layout.NodeFile{Format: layout.Format, Name: name}); err != nil {
 		t.Fatal(err)
 	}
-	if err := os.WriteFile(d.Joined(), nil, 0o600); err != nil {
+	if err := os.WriteFile(d.JoinedCert(), nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
 	if got, err := JoinedNode(d); got != name || err != nil {

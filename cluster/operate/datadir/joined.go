@@ -27,7 +27,7 @@ func MoveJoinedAside(d layout.Dir) (aside string, err error) {
 	if err := os.Mkdir(aside, 0o700); err != nil {
 		return "", err
 	}
-	if err := os.Rename(d.Joined(), filepath.Join(aside, filepath.Base(d.Joined()))); err != nil {
+	if err := os.Rename(d.JoinedCert(), filepath.Join(aside, filepath.Base(d.JoinedCert()))); err != nil {
 		return "", err
 	}
 	return aside, FinishMoveAside(d)
@@ -38,7 +38,7 @@ func MoveJoinedAside(d layout.Dir) (aside string, err error) {
 // FinishMoveAside moves the remaining files to the subdirectory that holds it. It does nothing if no move is
 // in progress.
 func FinishMoveAside(d layout.Dir) error {
-	if _, err := os.Stat(d.Joined()); !errors.Is(err, fs.ErrNotExist) { // the marker may not have moved
+	if _, err := os.Stat(d.JoinedCert()); !errors.Is(err, fs.ErrNotExist) { // the marker may not have moved
 		return err
 	}
 	entries, err := os.ReadDir(string(d))
@@ -50,7 +50,7 @@ func FinishMoveAside(d layout.Dir) error {
 		dir := filepath.Join(string(d), e.Name())
 		// If cluster.json has moved to dir and d has one again, d holds a new cluster, whose files must stay.
 		finished := Exists(layout.Dir(dir).ClusterFile()) && Exists(d.ClusterFile())
-		if strings.HasPrefix(e.Name(), asidePrefix) && Exists(layout.Dir(dir).Joined()) && !finished {
+		if strings.HasPrefix(e.Name(), asidePrefix) && Exists(layout.Dir(dir).JoinedCert()) && !finished {
 			aside = dir
 		}
 	}
@@ -74,7 +74,7 @@ func FinishMoveAside(d layout.Dir) error {
 // JoinedNode returns the name of the node in a remote machine's data directory, or "" if the
 // machine has not joined.
 func JoinedNode(d layout.Dir) (string, error) {
-	if !Exists(d.Joined()) {
+	if !Exists(d.JoinedCert()) {
 		return "", nil
 	}
 	files, _ := fs.Glob(os.DirFS(string(d)), "*/*/node.json") // fails only on a malformed pattern

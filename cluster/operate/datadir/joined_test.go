@@ -9,7 +9,7 @@ import (
 )
 
 func TestFinishMoveAside(t *testing.T) {
-	marker := strings.NewReplacer("JOINED", layout.Dir("").Joined())
+	marker := strings.NewReplacer("JOINED", layout.Dir("").JoinedCert())
 	for name, tc := range map[string]struct{ before, after string }{ // after is empty if nothing moves
 		"interrupted": {
 			".lost-1/JOINED .lost-1/cluster.json .lost-2/JOINED .lost-3/notes .meridian-new-1/undo.log cluster.json r/1/node.json",
@@ -49,11 +49,11 @@ func TestDirectoryWithoutJoinedNode(t *testing.T) {
 		t.Errorf("got %q, %v; want no node and no error", name, err)
 	}
 
-	writeFiles(t, parent, layout.Dir("").Joined()+" r/1/node.json r/2/node.json")
+	writeFiles(t, parent, layout.Dir("").JoinedCert()+" r/1/node.json r/2/node.json")
 	if _, err := JoinedNode(parent); err == nil || !strings.Contains(err.Error(), "holds 2 nodes instead of one") {
 		t.Errorf("with two nodes: %v", err)
 	}
-	if FinishMoveAside(layout.Dir(parent.Joined())) == nil {
+	if FinishMoveAside(layout.Dir(parent.JoinedCert())) == nil {
 		t.Error("a file was accepted as the data directory")
 	}
 }

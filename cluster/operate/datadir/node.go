@@ -167,7 +167,7 @@ func auditLabel(d layout.NodeDir) string {
 		return fmt.Sprintf("%s %d", id, downloaded.Last)
 	}
 	node, err := layout.ReadNode(d)
-	if err != nil || node.TakenBy != "" {
+	if err != nil || node.ClaimedBy != "" {
 		return ""
 	}
 	return node.ID

@@ -30,7 +30,7 @@ func NewTemp(root, prefix string) (dir string, remove func() error, err error) {
 	if err != nil {
 		return "", nil, err
 	}
-	release, err := scratch.Hold(parent)
+	release, err := scratch.Lock(parent)
 	if err != nil {
 		return "", nil, errors.Join(err, os.Remove(parent))
 	}
@@ -61,7 +61,7 @@ func removeIfAbandoned(dir layout.Dir) {
 		return // another program's directory with a matching name
 	}
 
-	release, err := scratch.Hold(parent)
+	release, err := scratch.Lock(parent)
 	if err != nil {
 		return
 	}

@@ -37,7 +37,7 @@ func TestNewTempRemovesOnlyAbandoned(t *testing.T) {
 			}
 		}
 	}
-	release, err := scratch.Hold(filepath.Join(root, prefix+"used"))
+	release, err := scratch.Lock(filepath.Join(root, prefix+"used"))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -158,7 +158,7 @@ func startOnce(ctx context.Context, prepare func(string) (*operate.Cluster, erro
 	if err := claim(c.Dir); err != nil { // fails if another process supervises the cluster
 		return nil, errors.Join(err, c.removeTemp())
 	}
-	c.Program.Keeper = c // c starts and stops the nodes, as goroutines instead of processes
+	c.Program.Runner = c // c starts and stops the nodes, as goroutines instead of processes
 	// Starting a Region when a request first needs it requires that the nodes' network can be in memory.
 	c.options.OnDemand = o.OnDemand && nodenet.Supports(c.File)
 	c.fixed = c.File.Fixed
@@ -214,10 +214,10 @@ func (c *Cluster) start(ctx context.Context) error {
 	config.Dir = c.Dir
 	config.Log = c.log
 	config.RequestID = c.requestID
-	config.Also = func(mux *http.ServeMux) { // extra routes: the nodes' metrics, and the caller's own
+	config.ExtraRoutes = func(mux *http.ServeMux) { // extra routes: the nodes' metrics, and the caller's own
 		mux.HandleFunc("GET /_meridian/nodes/{region}/{number}/metrics", c.serveNodeMetrics)
-		if c.options.Gateway.Also != nil {
-			c.options.Gateway.Also(mux)
+		if c.options.Gateway.ExtraRoutes != nil {
+			c.options.Gateway.ExtraRoutes(mux)
 		}
 	}
 	if c.options.OnDemand {
@@ -425,7 +425,7 @@ func (c *Cluster) startNodes(ctx context.Context, names []string) error {
 	return c.unlessFailed(ctx, func(ctx context.Context) error { return c.Start(ctx, names...) })
 }
 
-// StartNode implements [process.Keeper].
+// StartNode implements [process.NodeRunner].
 func (c *Cluster) StartNode(ctx context.Context, name string) error {
 	return c.owner.Do(ctx, func(context.Context) error {
 		// The caller may have read cluster.json before a reset removed the node's Region.
@@ -442,7 +442,7 @@ func (c *Cluster) StartNode(ctx context.Context, name string) error {
 	})
 }
 
-// EndNode stops or kills a node. It implements [process.Keeper].
+// EndNode stops or kills a node. It implements [process.NodeRunner].
 func (c *Cluster) EndNode(ctx context.Context, name string, kill bool) error {
 	return c.owner.Do(ctx, func(context.Context) error {
 		if kill && c.options.Kill != nil && c.running(name) != nil {

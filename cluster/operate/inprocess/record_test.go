@@ -102,7 +102,7 @@ func (s *testServer) wantLoggedKeys(file string, n int) {
 	if !logged.OK() {
 		s.t.Errorf("a correct server failed: %v", logged)
 	}
-	want := []clients.WriteCount{{Operation: "CreateKey", Acknowledged: n, Judged: n}}
+	want := []clients.WriteCount{{Operation: "CreateKey", Acknowledged: n, Checked: n}}
 	if diff := cmp.Diff(want, logged.Writes); diff != "" {
 		s.t.Errorf("writes (-want +got):\n%s", diff)
 	}

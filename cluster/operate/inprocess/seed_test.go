@@ -67,7 +67,7 @@ func TestSeedingIgnoresLag(t *testing.T) {
 // A stored partition keeps a replica from its existing key, but does not keep the server from starting.
 func TestPartitionDoesNotHangSeeding(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		o := bubbletest.Options{Folder: nodetest.TempDir(t)}
+		o := bubbletest.Options{DataDir: nodetest.TempDir(t)}
 		c := bubbletest.Serve(t, o, twoRegions, "--seed-file", writeFile(t, seededKey))
 		kmstest.OK(t, c.AddFaults(t.Context(), fault.Rule{Kind: fault.Partition, A: "us-east-1", B: "eu-west-1"}))
 		kmstest.OK(t, c.Close())

@@ -120,7 +120,7 @@ func (c *ServeConfig) load() (err error) {
 		}
 	}
 	// The gateway reaches the nodes in this process without a socket.
-	c.Gateway.Near = new(forward.LocalNodes)
+	c.Gateway.LocalNodes = new(forward.LocalNodes)
 	if c.WaitForReplicas {
 		c.Gateway.Intercept = c.waitForReplicas
 	}
@@ -188,7 +188,7 @@ func Serve(ctx context.Context, c *ServeConfig) (*Cluster, error) {
 		baseMachine = c.machine(dir)
 		baseMachine.Generator = shared.Generator
 		// program says how to reach the nodes: their network, and the list of those in this process (Near).
-		program := process.Program{Network: baseMachine.Network, LocalNodes: baseMachine.Near}
+		program := process.Program{Network: baseMachine.Network, LocalNodes: baseMachine.LocalNodes}
 		prepared, err = operate.Prepare(dataDir, c.Options, program, c.Note)
 		return prepared, err
 	}
@@ -209,7 +209,7 @@ func Serve(ctx context.Context, c *ServeConfig) (*Cluster, error) {
 				return err
 			}
 			machine := baseMachine
-			machine.DrawID = generateID
+			machine.GenerateID = generateID
 			return c.RunNode(ctx, dir, name, machine, log)
 		},
 	}
@@ -228,7 +228,7 @@ func Serve(ctx context.Context, c *ServeConfig) (*Cluster, error) {
 
 // machine returns the network of the cluster in dir, which need not exist yet.
 func (c *ServeConfig) machine(dir layout.Dir) node.Machine {
-	on := node.Machine{Network: c.Network, Near: c.Gateway.Near}
+	on := node.Machine{Network: c.Network, LocalNodes: c.Gateway.LocalNodes}
 	file, err := layout.ReadCluster(dir)       // Prepare reports the error
 	if err == nil && !nodenet.Supports(file) { // other machines connect to the nodes
 		c.OnDemand = false
@@ -261,8 +261,8 @@ func (c *ServeConfig) prepared(ctx context.Context, cl *operate.Cluster) error {
 			"give --listen %[2]s to keep that address", operate.DefaultHost, c.formerListen))
 	}
 	keys, err := cl.Client().DevelopmentKeys()
-	if err == nil && keys.Work && keys.Why != "" && nodenet.Supports(cl.File) { // otherwise the nodes report it
-		c.warn("the access key " + sigv4.DevelopmentAccessKeyID + " works, although " + keys.Why)
+	if err == nil && keys.Enabled && keys.Reason != "" && nodenet.Supports(cl.File) { // otherwise the nodes report it
+		c.warn("the access key " + sigv4.DevelopmentAccessKeyID + " works, although " + keys.Reason)
 	}
 	if c.OnPrepared != nil {
 		return c.OnPrepared(ctx, cl)

@@ -221,7 +221,7 @@ func TestRegionsLearnOfANewOneAtOnce(t *testing.T) {
 func TestOnDemandRegionSurvivesRestart(t *testing.T) {
 	sizetest.Slow(t)
 	synctest.Test(t, func(t *testing.T) {
-		o := bubbletest.Options{Folder: nodetest.TempDir(t)}
+		o := bubbletest.Options{DataDir: nodetest.TempDir(t)}
 		c := bubbletest.Serve(t, o)
 		key := c.KMS(onDemand).Make(false)
 		kmstest.OK(t, c.Close())

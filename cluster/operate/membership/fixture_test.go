@@ -255,7 +255,7 @@ func describe(r *layout.Region) string {
 		}
 		words = append(words, word)
 	}
-	for _, slot := range r.Awaits {
+	for _, slot := range r.Awaited {
 		words = append(words, path.Base(slot.Name)+"(awaited)")
 	}
 	return strings.Join(words, " ")

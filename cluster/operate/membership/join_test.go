@@ -78,7 +78,7 @@ func TestJoinDeliversOneNode(t *testing.T) {
 			log: assigned node us-east-1/2 to 127.0.0.1`)
 		c.wantRegionRing(dir.Node(name))
 		for path, want := range map[string]bool{
-			dir.ClusterFile(): true, dir.SessionKey(): true, dir.Joined(): true,
+			dir.ClusterFile(): true, dir.SessionKey(): true, dir.JoinedCert(): true,
 			dir.AuthorityKey(): false, string(dir.Node(nodeName(1))): false,
 		} {
 			if got := datadir.Exists(path); got != want {

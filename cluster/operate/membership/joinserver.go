@@ -117,7 +117,7 @@ func (m *Manager) packNode(n layout.Node, attempt string) (resp JoinResponse, er
 	if err != nil {
 		return resp, err
 	}
-	nodeFile.TakenBy = cmp.Or(attempt, rand.Text()) // without an attempt ID, no retry can match
+	nodeFile.ClaimedBy = cmp.Or(attempt, rand.Text()) // without an attempt ID, no retry can match
 	if err := layout.WriteNode(nodeDir, nodeFile); err != nil {
 		return resp, err
 	}
@@ -136,7 +136,7 @@ func (m *Manager) packNode(n layout.Node, attempt string) (resp JoinResponse, er
 	}
 	name := trust.Name{Role: trust.Node, Node: n.Name, ID: n.ID}
 	xksClientName := xks.KMSName(layout.RegionOf(n.Name))
-	certificatesFile := filepath.Base(m.Dir.Joined())
+	certificatesFile := filepath.Base(m.Dir.JoinedCert())
 	resp.Files[certificatesFile], err = issuer.Grant(name, xksClientName)
 	return resp, err
 }
@@ -147,7 +147,7 @@ func (m *Manager) packNode(n layout.Node, attempt string) (resp JoinResponse, er
 func (m *Manager) canDeliver(n layout.Node, attempt string) bool {
 	f, err := layout.ReadNode(m.Dir.Node(n.Name))
 	return err == nil && f.ID == n.ID && datadir.Exists(m.Dir.Node(n.Name).Keystore()) &&
-		(f.TakenBy == "" || f.TakenBy == attempt)
+		(f.ClaimedBy == "" || f.ClaimedBy == attempt)
 }
 
 // removeDelivered erases the coordinator's copy of a remote node's directory once the node is
@@ -325,7 +325,7 @@ func (m *Manager) assignNode(ctx context.Context, region *layout.Region, req Joi
 	n, found := remoteNodeAt(region, req.Host)
 	if !found {
 		place, readReplica := region.Name, false
-		for _, slot := range region.Awaits {
+		for _, slot := range region.Awaited {
 			if slot.Host == req.Host {
 				place, readReplica = slot.Name, slot.ReadReplica
 			}

@@ -125,7 +125,7 @@ func register(region *layout.Region, n layout.Node) {
 
 // insertNode is like register, but does not mark the Region as bootstrapped.
 func insertNode(region *layout.Region, n layout.Node) {
-	region.Awaits = slices.DeleteFunc(region.Awaits, func(slot layout.Awaited) bool { return slot.Name == n.Name })
+	region.Awaited = slices.DeleteFunc(region.Awaited, func(slot layout.Awaited) bool { return slot.Name == n.Name })
 	region.Nodes = slices.DeleteFunc(region.Nodes, func(old layout.Node) bool { return old.Name == n.Name })
 	region.Nodes = append(region.Nodes, n)
 	slices.SortFunc(region.Nodes, func(x, y layout.Node) int {

@@ -27,7 +27,7 @@ type Removal struct {
 func (m *Manager) Remove(ctx context.Context, name string, deleteDir bool) (result Removal, err error) {
 	if m.awaited(name) {
 		return Removal{Name: name}, m.UpdateRegion(layout.RegionOf(name), func(r *layout.Region) {
-			r.Awaits = slices.DeleteFunc(r.Awaits, func(slot layout.Awaited) bool { return slot.Name == name })
+			r.Awaited = slices.DeleteFunc(r.Awaited, func(slot layout.Awaited) bool { return slot.Name == name })
 		})
 	}
 	n, unlock, err := m.lockNode(ctx, name, "remove")
@@ -61,7 +61,7 @@ func (m *Manager) Remove(ctx context.Context, name string, deleteDir bool) (resu
 // awaited reports whether the node name is reserved for a remote machine that has not joined yet.
 func (m *Manager) awaited(name string) bool {
 	r, ok := m.File.Region(layout.RegionOf(name))
-	return ok && slices.ContainsFunc(r.Awaits, func(slot layout.Awaited) bool { return slot.Name == name })
+	return ok && slices.ContainsFunc(r.Awaited, func(slot layout.Awaited) bool { return slot.Name == name })
 }
 
 // evict removes a node, and any stale member at its address, from the Raft configuration, and then

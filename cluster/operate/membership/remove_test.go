@@ -88,7 +88,7 @@ func TestRemoveKeepsAuditLog(t *testing.T) {
 			must(t, os.Mkdir(c.dir.Node(nodeName(2)).Audit(), 0o700))
 			_, err := c.manager().Remove(t.Context(), nodeName(2), deleteDir)
 			must(t, err)
-			if kept, err := os.ReadDir(c.dir.KeptAudit(east)); len(kept) != 1 {
+			if kept, err := os.ReadDir(c.dir.RetainedAudit(east)); len(kept) != 1 {
 				t.Errorf("deleteDir %t: kept the audit logs %v: %v", deleteDir, kept, err)
 			}
 		})
@@ -97,9 +97,9 @@ func TestRemoveKeepsAuditLog(t *testing.T) {
 
 func awaiting(numbers ...int) func(*layout.Region) {
 	return func(r *layout.Region) {
-		r.Awaits = nil
+		r.Awaited = nil
 		for _, number := range numbers {
-			r.Awaits = append(r.Awaits, layout.Awaited{Name: nodeName(number), Host: machine(number)})
+			r.Awaited = append(r.Awaited, layout.Awaited{Name: nodeName(number), Host: machine(number)})
 		}
 	}
 }

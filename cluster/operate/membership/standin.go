@@ -21,7 +21,7 @@ func AddStandIn(c *layout.Cluster, r *layout.Region) {
 			continue
 		}
 		number = candidate
-		if !slices.ContainsFunc(r.Awaits, func(slot layout.Awaited) bool { return slot.Name == name }) {
+		if !slices.ContainsFunc(r.Awaited, func(slot layout.Awaited) bool { return slot.Name == name }) {
 			break
 		}
 	}
@@ -29,7 +29,7 @@ func AddStandIn(c *layout.Cluster, r *layout.Region) {
 	// If all unused node numbers are reserved, the stand-in takes over the last one.
 	insertNode(r, n)
 	r.StandIn = ""
-	if len(r.Awaits) > 0 {
+	if len(r.Awaited) > 0 {
 		r.StandIn = n.Name
 	}
 }
@@ -38,7 +38,7 @@ func AddStandIn(c *layout.Cluster, r *layout.Region) {
 // It does nothing if the Region is not ready for that or is locked; the supervisor retries.
 func (m *Manager) removeStandIn(ctx context.Context, region string) error {
 	r, _ := m.File.Region(region)
-	if r.StandIn == "" || len(r.Awaits) > 0 || !m.standInRedundant(ctx, r) {
+	if r.StandIn == "" || len(r.Awaited) > 0 || !m.standInRedundant(ctx, r) {
 		return nil
 	}
 	unlock, err := m.tryLockRegion(region)
@@ -47,7 +47,7 @@ func (m *Manager) removeStandIn(ctx context.Context, region string) error {
 	}
 	defer unlock()
 	r, _ = m.File.Region(region)
-	if len(r.Awaits) > 0 {
+	if len(r.Awaited) > 0 {
 		return nil
 	}
 	if n, ok := m.File.Node(r.StandIn); ok {

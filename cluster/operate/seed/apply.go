@@ -36,7 +36,7 @@ func (s seeder) reportExisting(k *Key, region string, aliases []string) {
 }
 
 // call sends a KMS request to a Region's leader. It returns an API error as a wrapped
-// *adminapi.Fault.
+// *adminapi.APIError.
 func (s seeder) call(ctx context.Context, region, operation string, in, out any) error {
 	input, err := json.Marshal(in)
 	if err != nil {
@@ -99,7 +99,7 @@ func (s seeder) seedKey(ctx context.Context, k *Key) (created bool, err error) {
 	if err == nil {
 		return false, nil
 	}
-	if apiErr, ok := errors.AsType[*adminapi.Fault](err); ok {
+	if apiErr, ok := errors.AsType[*adminapi.APIError](err); ok {
 		err = apiErr // note the API error without its wrapping
 	} else if !errors.Is(err, errNoReplica) {
 		return false, err
@@ -287,10 +287,10 @@ func (s seeder) send(ctx context.Context, region string, request adminapi.SeedKe
 		resp, err = leader.SeedKey(ctx, request)
 		return err
 	})
-	if err == nil && resp.Fault != nil {
-		err = resp.Fault
+	if err == nil && resp.Err != nil {
+		err = resp.Err
 	}
-	return resp.Made, err
+	return resp.Created, err
 }
 
 // importMaterial imports the material of k in one Region. It wraps a private key with RSA and AES,

@@ -20,8 +20,8 @@ func TestLeaderIsLookedUpAgain(t *testing.T) {
 		write := func() error {
 			return leaders.Do(t.Context(), east, func(ctx context.Context, leader *adminapi.Client) error {
 				resp, err := leader.Call(ctx, adminapi.Call{Account: seed.DefaultAccount, Operation: "CreateKey", Input: []byte("{}")})
-				if resp.Fault != nil {
-					return resp.Fault
+				if resp.Err != nil {
+					return resp.Err
 				}
 				return err
 			})

@@ -62,7 +62,7 @@ func validPolicy(text *string) bool {
 func (s seeder) hasSetupPolicy(ctx context.Context, region, id string) (bool, error) {
 	var out kmsapi.GetKeyPolicyResponse
 	err := s.call(ctx, region, "GetKeyPolicy", &kmsapi.GetKeyPolicyRequest{KeyId: &id}, &out)
-	if errors.As(err, new(*adminapi.Fault)) { // the key was deleted, or its own policy denies the request
+	if errors.As(err, new(*adminapi.APIError)) { // the key was deleted, or its own policy denies the request
 		return false, nil
 	}
 	return strings.Contains(text(out.Policy), setupPolicyID), err

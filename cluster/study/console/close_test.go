@@ -15,7 +15,7 @@ import (
 	"github.com/meridian-kms/meridian/region/peer/network/memnet"
 )
 
-// startRecorder is a process.Keeper that records which nodes it is asked to start.
+// startRecorder is a process.NodeRunner that records which nodes it is asked to start.
 type startRecorder struct{ started []string }
 
 func (k *startRecorder) StartNode(_ context.Context, name string) error {
@@ -29,7 +29,7 @@ func (k *startRecorder) EndNode(context.Context, string, bool) error { return ni
 func playFaults(t *testing.T) (*console, *client.Client, *startRecorder) {
 	_, cluster := newConsole(t)
 	runner := new(startRecorder)
-	program := process.Program{Keeper: runner, Network: memnet.New().Host()}
+	program := process.Program{Runner: runner, Network: memnet.New().Host()}
 	c := New(t.Context(), cluster.Dir, program).(*console)
 	s, err := scenario.Parse("faults", "title Faults\nregions us-east-1 eu-west-1\npartition us-east-1 eu-west-1\nkill us-east-1/1\nheal\n")
 	if err != nil {
@@ -39,7 +39,7 @@ func playFaults(t *testing.T) (*console, *client.Client, *startRecorder) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	backend := func() (world.World, error) { return lc.(*liveCluster).Backend, nil } // OpenBackend needs running nodes
+	backend := func() (world.Backend, error) { return lc.(*liveCluster).Backend, nil } // OpenBackend needs running nodes
 	if err := c.page.Lessons.Play(c.ctx, s, backend); err != nil {
 		t.Fatal(err)
 	}

@@ -145,14 +145,14 @@ func (lc *liveCluster) Offers() ([]lesson.Offer, error) {
 	}
 	if err := lc.NeedDevelopmentKeys("A scenario"); err != nil {
 		for i := range offers {
-			offers[i].Unable = err.Error()
+			offers[i].SkipReason = err.Error()
 			offers[i].Command = ""
 		}
 	}
 	return offers, nil
 }
 
-func (lc *liveCluster) OpenBackend(s *scenario.Scenario) (world.World, error) {
+func (lc *liveCluster) OpenBackend(s *scenario.Scenario) (world.Backend, error) {
 	ctx := lc.console.ctx
 	if err := lc.NeedDevelopmentKeys("A scenario"); err != nil {
 		return nil, err

@@ -283,8 +283,8 @@ func TestUnavailableScenarios(t *testing.T) {
 		t.Fatalf("got %d lessons, want at least 30; response: %d %s", len(offers), w.Code, w.Body)
 	}
 	for _, o := range offers {
-		if o.Name == "fence-a-lost-replica" && !strings.Contains(o.Unable, "ap-southeast-2") {
-			t.Errorf("lesson %s is unavailable because of %q, want the missing ap-southeast-2", o.Name, o.Unable)
+		if o.Name == "fence-a-lost-replica" && !strings.Contains(o.SkipReason, "ap-southeast-2") {
+			t.Errorf("lesson %s is unavailable because of %q, want the missing ap-southeast-2", o.Name, o.SkipReason)
 		}
 		if want := "meridian up --nodes 3"; o.Name == "an-entry-is-overwritten" && o.Command != want {
 			t.Errorf("lesson %s needs the command %q, want %q", o.Name, o.Command, want)
@@ -315,8 +315,8 @@ func TestLessonListWithoutDevelopmentKeys(t *testing.T) {
 		t.Fatalf("response = %d %s, want a list of lessons", w.Code, w.Body)
 	}
 	for _, o := range offers {
-		if !strings.Contains(o.Unable, "which is disabled") {
-			t.Errorf("lesson %s is unavailable because of %q, want the disabled access key", o.Name, o.Unable)
+		if !strings.Contains(o.SkipReason, "which is disabled") {
+			t.Errorf("lesson %s is unavailable because of %q, want the disabled access key", o.Name, o.SkipReason)
 		}
 	}
 }

@@ -55,7 +55,7 @@ func lagAt(h faultlog.History, at time.Time) string {
 
 // storedLag returns the fault log's text for the lag profile in dir, or "" if it has no delays.
 func storedLag(dir layout.Dir) string {
-	settings, err := replication.LoadSettings(dir.DialsFile())
+	settings, err := replication.LoadSettings(dir.ReplicationFile())
 	if err != nil {
 		return "" // the gateway reports this, and does not start
 	}

@@ -289,7 +289,7 @@ func raftGroupOf(ctx context.Context, c *client.Client, region layout.Region) ra
 		shared := false
 		if !n.Remote {
 			p, ok := process.Node(c.Dir, n.Name).Find()
-			shared = p.Shared
+			shared = p.WholeCluster
 			if !ok {
 				state = view.Stopped
 			} else if p.Paused {
@@ -394,7 +394,7 @@ func newStoredKey(regions, silent []string, states []adminapi.KeyState) storedKe
 	known := slices.DeleteFunc(slices.Clone(states), func(s adminapi.KeyState) bool { return !s.Known })
 	for _, row := range view.KeysOf(regions, silent, known).Rows {
 		for i, member := range row.Members {
-			if member != nil && member.Promised {
+			if member != nil && member.Requested {
 				k.Awaited = append(k.Awaited, regions[i])
 			}
 		}

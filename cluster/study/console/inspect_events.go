@@ -328,7 +328,7 @@ func (ec *eventCache) snapshot(r inspectRequest, read indexReader) (any, error) 
 	before := queryNodes(r.Context(), r.cluster, fromLeaders, (*adminapi.Client).Lag)
 	gaps := ec.refresh(r.Context(), r.cluster)
 	links := view.Lags(queryNodes(r.Context(), r.cluster, fromLeaders, (*adminapi.Client).Lag))
-	links.MarkCuts(faults)
+	links.MarkPartitions(faults)
 	for i, l := range links {
 		for _, b := range before {
 			if b.From == l.From && b.To == l.To {

@@ -31,7 +31,7 @@ const (
 // keySource is the part of a node's admin API that the key cache reads.
 type keySource interface {
 	eventSource
-	EveryKey(ctx context.Context, atMillis int64) iter.Seq2[adminapi.Holding, error]
+	EveryKey(ctx context.Context, atMillis int64) iter.Seq2[adminapi.KeyListing, error]
 	Key(ctx context.Context, id string, at adminapi.Point) (adminapi.KeyState, error)
 }
 
@@ -127,7 +127,7 @@ func (rk *regionKeys) list(ctx context.Context, node keySource) error {
 			return err
 		case line.Key != nil:
 			states[line.Key.KeyID] = append(states[line.Key.KeyID], *line.Key)
-		case line.Rest != nil:
+		case line.Summary != nil:
 			rk.states = states
 			rk.lastKnown = states
 			return nil

@@ -24,7 +24,7 @@ type countingSource struct {
 	lists, reads int
 }
 
-func (s *countingSource) EveryKey(ctx context.Context, atMillis int64) iter.Seq2[adminapi.Holding, error] {
+func (s *countingSource) EveryKey(ctx context.Context, atMillis int64) iter.Seq2[adminapi.KeyListing, error] {
 	s.lists++
 	return s.Client.EveryKey(ctx, atMillis)
 }

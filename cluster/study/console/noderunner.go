@@ -15,7 +15,7 @@ type remoteRunner struct{ cluster *client.Client }
 
 // NodeRunner returns a runner that starts and stops the nodes of a single-process cluster from
 // another process.
-func NodeRunner(c *client.Client) process.Keeper { return remoteRunner{c} }
+func NodeRunner(c *client.Client) process.NodeRunner { return remoteRunner{c} }
 
 func (k remoteRunner) StartNode(ctx context.Context, name string) error {
 	return k.act(ctx, "start", name)

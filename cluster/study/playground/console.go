@@ -100,7 +100,7 @@ func (c consoleCluster) Records(_ context.Context, _ string, visit func(*audit.R
 func (c consoleCluster) Offers() ([]lesson.Offer, error) { return c.offers, nil }
 
 // OpenBackend resets the simulation and returns it as the backend for a new scenario run.
-func (c consoleCluster) OpenBackend(s *scenario.Scenario) (world.World, error) {
+func (c consoleCluster) OpenBackend(s *scenario.Scenario) (world.Backend, error) {
 	err := c.reset(s.Regions)
 	return &pacedBackend{Backend: c.sim, playground: c.Playground}, err
 }

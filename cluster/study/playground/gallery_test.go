@@ -57,7 +57,7 @@ func TestGallery(t *testing.T) {
 	}
 	var report compare.Report
 	for _, c := range set.Claims {
-		verdict := compare.AsAWS
+		verdict := compare.MatchesAWS
 		if d, ok := known[c.ID]; ok {
 			verdict = d.Verdict
 		}
@@ -119,7 +119,7 @@ func (g table) score(endpoint int) string {
 		if c.Verdicts[endpoint] != "" {
 			run++
 		}
-		if v := c.Verdicts[endpoint]; v == compare.AsAWS || v == compare.OtherWords {
+		if v := c.Verdicts[endpoint]; v == compare.MatchesAWS || v == compare.MessageDiffers {
 			matches++
 		}
 	}
@@ -157,9 +157,9 @@ func (g table) summaryTable() string {
 			claims++
 			for i, v := range c.Verdicts {
 				switch v {
-				case compare.AsAWS:
+				case compare.MatchesAWS:
 					counts[i][0]++
-				case compare.OtherWords:
+				case compare.MessageDiffers:
 					counts[i][1]++
 				}
 			}

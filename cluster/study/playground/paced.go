@@ -23,7 +23,7 @@ type pacedBackend struct {
 	ticks      int // ticks spent in the current step
 }
 
-// RunInterval lets the backend run for one polling interval. It implements world.World.
+// RunInterval lets the backend run for one polling interval. It implements world.Backend.
 func (w *pacedBackend) RunInterval(ctx context.Context) error {
 	lessons := w.playground.page.Lessons
 	l := lessons.State()

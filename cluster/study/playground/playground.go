@@ -80,7 +80,7 @@ func (p *Playground) reset(regions []string) (err error) {
 	p.events = page.NewHistory(maxEvents)
 	p.snapshots = page.NewSnapshots(maxSnapshots)
 	p.auditRecords = nil
-	options := virtual.Options{Regions: regions, Nodes: nodes, Logged: p.onLogRecord, OnAuditLines: p.onAuditLines}
+	options := virtual.Options{Regions: regions, Nodes: nodes, OnLogRecord: p.onLogRecord, OnAuditLines: p.onAuditLines}
 	p.sim, err = virtual.New(options)
 	return err
 }

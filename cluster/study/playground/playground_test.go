@@ -87,11 +87,11 @@ func TestPartitionAndHeal(t *testing.T) {
 		v.request("act", `{"do":"partition","at":["us-east-1","ap-southeast-2"]}`, nil)
 		v.request("act", fmt.Sprintf(`{"do":"call","call":"ReplicateKey","at":["us-east-1"],"input":{"KeyId":%q,"ReplicaRegion":"ap-southeast-2"}}`, key), nil)
 		v.waitFor("the second replica is pending", func(s *liveState) bool {
-			return cell(s, 2) != nil && cell(s, 2).Promised && len(s.Status.Value.Waiting) == 1 && len(s.Status.Value.Faults) == 1
+			return cell(s, 2) != nil && cell(s, 2).Requested && len(s.Status.Value.PendingLinks) == 1 && len(s.Status.Value.Faults) == 1
 		})
 		v.request("act", `{"do":"heal","at":[]}`, nil)
 		v.waitFor("the second replica is enabled and all Regions have converged", func(s *liveState) bool {
-			return cell(s, 2) != nil && cell(s, 2).State == "Enabled" && len(s.Status.Value.Waiting) == 0 && !s.Keys.Value.Rows[0].Differs
+			return cell(s, 2) != nil && cell(s, 2).State == "Enabled" && len(s.Status.Value.PendingLinks) == 0 && !s.Keys.Value.Rows[0].Differs
 		})
 		var c view.Comparison
 		if v.request("key?id="+key, "", &c); len(c.States) != 3 || len(c.Behind) > 0 {
@@ -119,12 +119,12 @@ func TestLesson(t *testing.T) {
 		v.request("play?name=replica-stuck-in-creating", "", nil)
 		v.advanceTo(2)
 		s := v.waitFor("the question is shown", func(s *liveState) bool { return s.Lesson.Value.Waiting })
-		if len(s.Status.Value.Faults) != 1 || len(s.Status.Value.Waiting) > 0 {
-			t.Errorf("before the question is answered: faults %+v, pending replication %+v; want one fault and nothing pending", s.Status.Value.Faults, s.Status.Value.Waiting)
+		if len(s.Status.Value.Faults) != 1 || len(s.Status.Value.PendingLinks) > 0 {
+			t.Errorf("before the question is answered: faults %+v, pending replication %+v; want one fault and nothing pending", s.Status.Value.Faults, s.Status.Value.PendingLinks)
 		}
 		v.advanceTo(5)
 		time.Sleep(10 * time.Minute)
-		s = v.waitFor("the lesson is still waiting", func(s *liveState) bool { return s.Lesson.Value.Waiting && len(s.Status.Value.Waiting) == 1 })
+		s = v.waitFor("the lesson is still waiting", func(s *liveState) bool { return s.Lesson.Value.Waiting && len(s.Status.Value.PendingLinks) == 1 })
 		if !s.Lesson.Value.Parts[5].IsTask {
 			t.Errorf("the lesson waits at %+v, want a task", s.Lesson.Value.Parts[5])
 		}

@@ -64,7 +64,7 @@ func TestTry(t *testing.T) {
 		}
 		query := fmt.Sprintf(`"region":"eu-west-1","principal":%q,"action":"kms:Decrypt","key":%q`, r.Event.Identity.ARN, r.Event.Resources[0].ARN)
 		var why adminapi.ExplainResponse
-		if v.request("why", "{"+query+"}", &why); why.Allowed || len(why.Near) != 1 || !strings.Contains(why.Message, "no resource-based policies allow access") {
+		if v.request("why", "{"+query+"}", &why); why.Allowed || len(why.NearMisses) != 1 || !strings.Contains(why.Message, "no resource-based policies allow access") {
 			t.Errorf("why: %+v", why)
 		}
 		past := strings.Replace(query, "111122223333", "000000000000", 1) + `,"seq":1`

@@ -59,7 +59,7 @@ func (r *runner) inject(ctx context.Context, f world.Fault) error {
 // linkFeature returns the backend features that a fault requires, which depend on whether its links
 // are inside a Region or between Regions. A list can have both kinds.
 func linkFeature(f world.Fault) (features []world.Feature) {
-	inside, between := faultspec.Reach(f.From, f.To)
+	inside, between := faultspec.LinkScopes(f.From, f.To)
 	if inside {
 		features = append(features, world.IntraRegionFaults)
 	}

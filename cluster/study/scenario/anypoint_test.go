@@ -119,9 +119,9 @@ func TestPatternsOfInterruptions(t *testing.T) {
 		{replicate, "ok => Enabled PRIMARY lists eu-west-1, missing", scenario.Passed},
 		{replicate, "ok => Enabled PRIMARY omits eu-west-1, …", scenario.Failed},
 		{replicate, "ok => … => Enabled PRIMARY, missing", scenario.Failed},
-		{replicate, "ok => … => Enabled, Enabled", scenario.Broken},
-		{replicate, "ok => silent, …", scenario.Broken},
-		{replicate, "unavailable => …", scenario.Broken},
+		{replicate, "ok => … => Enabled, Enabled", scenario.BackendFailed},
+		{replicate, "ok => silent, …", scenario.BackendFailed},
+		{replicate, "unavailable => …", scenario.BackendFailed},
 		{rotation, "ok => Enabled PRIMARY rotations 1, Enabled REPLICA rotating", scenario.Passed},
 		{rotation, "ok => Enabled PRIMARY rotating, Enabled REPLICA rotations 1", scenario.Failed},
 		// The Region can stop between its commit and its response.
@@ -129,9 +129,9 @@ func TestPatternsOfInterruptions(t *testing.T) {
 		// The move completes only if the Region returns before it times out.
 		{stopped, "ok => silent, Updating PRIMARY => Enabled REPLICA, Enabled PRIMARY", scenario.Passed},
 		{stopped, "ok => silent, Updating PRIMARY => Enabled PRIMARY, Enabled REPLICA", scenario.Passed},
-		{stopped, "ok => Enabled PRIMARY, …", scenario.Broken},
+		{stopped, "ok => Enabled PRIMARY, …", scenario.BackendFailed},
 		{third, "ok => Enabled PRIMARY, Updating PRIMARY, Enabled REPLICA of us-east-1", scenario.Passed},
-		{interruption{withReplica, movePrimary, ""}, "ok => … => …", scenario.Broken},
+		{interruption{withReplica, movePrimary, ""}, "ok => … => …", scenario.BackendFailed},
 	} {
 		if report, out := runText(t, c.q.text()+"expect outcome "+c.pattern); report.Verdict != c.want {
 			t.Errorf("%s: verdict = %s, want %s:\n%s", c.pattern, report.Verdict, c.want, out)

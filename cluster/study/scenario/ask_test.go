@@ -80,13 +80,13 @@ func TestAnswers(t *testing.T) {
 }
 
 // corruptingBackend decrypts every ciphertext to the same wrong plaintext.
-type corruptingBackend struct{ world.World }
+type corruptingBackend struct{ world.Backend }
 
 func (b corruptingBackend) Call(ctx context.Context, c world.Call) (world.Response, error) {
 	if c.Operation == "Decrypt" {
 		return world.Response{Output: []byte(`{"Plaintext":"d3Jvbmc="}`)}, nil
 	}
-	return b.World.Call(ctx, c)
+	return b.Backend.Call(ctx, c)
 }
 
 func TestAskStillFails(t *testing.T) {

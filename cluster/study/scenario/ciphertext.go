@@ -104,7 +104,7 @@ func bareKeyID(id string) string { return id[strings.LastIndexByte(id, '/')+1:] 
 
 // decrypt decrypts the ciphertext in the given Region or node. It returns "" if the plaintext
 // matches, and a description of the failure otherwise.
-func (s savedCiphertext) decrypt(ctx context.Context, w world.World, place string) (string, error) {
+func (s savedCiphertext) decrypt(ctx context.Context, w world.Backend, place string) (string, error) {
 	response, err := s.send(ctx, w, place)
 	if err != nil {
 		return "", err
@@ -116,7 +116,7 @@ func (s savedCiphertext) decrypt(ctx context.Context, w world.World, place strin
 //
 // It names the key as the original request did, because a key policy may require that alias. In another Region, that
 // alias or ARN may not be the replica's, so send then tries the replica's own ARN.
-func (s savedCiphertext) send(ctx context.Context, w world.World, place string) (world.Response, error) {
+func (s savedCiphertext) send(ctx context.Context, w world.Backend, place string) (world.Response, error) {
 	response, err := s.sendWithKey(ctx, w, place, s.keyName)
 	replica := s.key
 	replica.Region, _, _ = strings.Cut(place, "/")
@@ -130,7 +130,7 @@ func (s savedCiphertext) send(ctx context.Context, w world.World, place string) 
 
 // sendWithKey sends Decrypt or Decapsulate. It includes keyName only if the original request had an algorithm.
 func (s savedCiphertext) sendWithKey(
-	ctx context.Context, w world.World, place string, keyName any,
+	ctx context.Context, w world.Backend, place string, keyName any,
 ) (world.Response, error) {
 	if s.encapsulated {
 		return probe(ctx, w, place, s.caller, "Decapsulate", "", map[string]any{
@@ -167,7 +167,7 @@ func (s savedCiphertext) verify(response world.Response) (string, error) {
 // probe sends one of the runner's own requests to a Region or node. Its User-Agent,
 // [world.ProbeAgent], distinguishes it from the requests written in the scenario.
 func probe(
-	ctx context.Context, w world.World, place, caller, operation, consistency string, in map[string]any,
+	ctx context.Context, w world.Backend, place, caller, operation, consistency string, in map[string]any,
 ) (world.Response, error) {
 	body, err := json.Marshal(in)
 	if err != nil {

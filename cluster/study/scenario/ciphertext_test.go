@@ -11,13 +11,13 @@ import (
 )
 
 // wrongPlaintext is a backend that decrypts everything to the same three bytes.
-type wrongPlaintext struct{ world.World }
+type wrongPlaintext struct{ world.Backend }
 
 func (w wrongPlaintext) Call(ctx context.Context, c world.Call) (world.Response, error) {
 	if c.Operation == "Decrypt" || c.Operation == "Decapsulate" {
 		return world.Response{Output: []byte(`{"Plaintext":"AAAA"}`)}, nil
 	}
-	return w.World.Call(ctx, c)
+	return w.Backend.Call(ctx, c)
 }
 
 func runWithWrongPlaintext(t *testing.T, text string) (noticed bool) {

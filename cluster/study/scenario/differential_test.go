@@ -116,7 +116,7 @@ func gist(step scenario.Step) string {
 }
 
 // runWithResponses runs a scenario that must pass.
-func runWithResponses(t *testing.T, s *scenario.Scenario, w world.World) scenario.Report {
+func runWithResponses(t *testing.T, s *scenario.Scenario, w world.Backend) scenario.Report {
 	t.Helper()
 	var out bytes.Buffer
 	report := scenario.Run(t.Context(), s, w, &out, scenario.Options{Responses: true})

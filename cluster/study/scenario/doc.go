@@ -1,5 +1,5 @@
 // Package scenario parses and runs scenarios: text scripts that exercise multi-Region keys. A
-// scenario runs on any backend ([world.World]): a virtual-time simulation, in-process nodes or a
+// scenario runs on any backend ([world.Backend]): a virtual-time simulation, in-process nodes or a
 // running cluster.
 //
 //	s, err := scenario.Parse("my.txt", text)

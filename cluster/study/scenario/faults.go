@@ -86,7 +86,7 @@ func (p *parser) checkFault(f faultspec.Fault) error {
 	expires := f.Spec.Network != "" || f.Spec.Name == "isolate"
 	longest := max(f.For, f.Values.Duration("latency"), f.Values.Duration("by"))
 	switch {
-	case f.For != 0 && !f.Spec.Lasts:
+	case f.For != 0 && !f.Spec.Timed:
 		return fmt.Errorf("%s takes no duration: remove --for", f.Spec.Spelling())
 	case f.For != 0 && !expires:
 		return faultspec.OnlyIn(faultspec.Schedule, f.Spec.Spelling()+" with --for")

@@ -20,7 +20,7 @@ type keyStateSource interface {
 	// KeyStates returns the state of every multi-Region key in each reachable Region.
 	KeyStates(ctx context.Context) ([]adminapi.KeyState, error)
 	// Authorize has a Region authorize a request without running it.
-	Authorize(ctx context.Context, region string, q adminapi.Question) (adminapi.ExplainResponse, error)
+	Authorize(ctx context.Context, region string, q adminapi.AuthQuery) (adminapi.ExplainResponse, error)
 }
 
 // keyStates returns each reachable Region's internal state for the key in the named variable.
@@ -73,7 +73,7 @@ func (c lossCondition) holds(ctx context.Context, r *runner) (bool, string, erro
 	loss := view.LossesOf([]string{c.region}, r.backend.Regions(), nil, states, nil)[0]
 	var kinds, details []string
 	for _, l := range loss.Lost {
-		kinds, details = append(kinds, l.What), append(details, l.What+": "+l.Says)
+		kinds, details = append(kinds, l.What), append(details, l.What+": "+l.Description)
 	}
 	kinds = slices.Compact(slices.Sorted(slices.Values(kinds)))
 	got := fmt.Sprintf("the loss of %s would destroy no data of key %s", c.region, c.key)
@@ -104,7 +104,7 @@ func (c behindCondition) holds(ctx context.Context, r *runner) (bool, string, er
 	for _, l := range view.KeyLagsOf(states) {
 		if l.From == c.from && l.To == c.to {
 			got := fmt.Sprintf("%s has key record version %q of %s, while %s has %q",
-				c.to, l.Has, c.key, c.from, l.Newest)
+				c.to, l.Received, c.key, c.from, l.Newest)
 			return l.Behind(), got, nil
 		}
 	}
@@ -151,7 +151,7 @@ func (c caughtUpCondition) holds(ctx context.Context, r *runner) (bool, string, 
 // unreceived describes a pending update from one Region's key state that the other Region has not
 // applied, or returns "" if there is none.
 func unreceived(from, to adminapi.KeyState) string {
-	sendsRecord := slices.Contains(from.Own.Owes, adminapi.PendingMessage{To: to.Region, What: "record"})
+	sendsRecord := slices.Contains(from.Own.Obligations, adminapi.PendingMessage{To: to.Region, Kind: "record"})
 	if sendsRecord && timeline.Older(to.Shared.Version, from.Shared.Version) {
 		return "key record " + from.Shared.Version
 	}
@@ -161,8 +161,8 @@ func unreceived(from, to adminapi.KeyState) string {
 	if sendsMaterial && (!to.Own.Complete || slices.ContainsFunc(from.Own.Held, isMissing)) {
 		return "the key material"
 	}
-	knowsStatus := slices.ContainsFunc(to.Own.Knows, func(k adminapi.KnownStatus) bool {
-		return k.From == from.Region && k.SV >= from.Own.SV
+	knowsStatus := slices.ContainsFunc(to.Own.ReplicaStatuses, func(k adminapi.ReplicaStatus) bool {
+		return k.From == from.Region && k.StatusVersion >= from.Own.StatusVersion
 	})
 	if from.Shared.Primary == to.Region && to.Shared.Primary == to.Region && !knowsStatus {
 		return "the latest status"

@@ -35,7 +35,7 @@ func (p *parser) parseLagConflict(words []string) error {
 
 // lagConflict explains why the scenario's header rules out the backend's lag profile, or returns "".
 // Only the user may remove the profile, because the cluster's other clients depend on it.
-func lagConflict(s *Scenario, w world.World) string {
+func lagConflict(s *Scenario, w world.Backend) string {
 	source, ok := w.(lagSource)
 	if !ok || (!s.needsFastRotation && !s.needsFastDeletion) {
 		return ""

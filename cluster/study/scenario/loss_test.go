@@ -83,7 +83,7 @@ func checkRegionLoss(t *testing.T, s *scenario.Scenario, steps int, region strin
 	x.checkNoUnpredictedLoss(loss, before)
 	// Promote goes last because it changes which Region can manage the key.
 	for _, what := range []func(view.Ability, *adminapi.KeyState){x.checkCrypto, x.checkManagement, x.promote} {
-		for _, a := range loss.Without {
+		for _, a := range loss.Abilities {
 			for i := range states {
 				if s := &states[i]; s.KeyID == a.Key && s.Region == a.Region {
 					what(a, s)
@@ -130,12 +130,12 @@ func (x *lossTrial) checkNoUnpredictedLoss(loss view.Loss, before map[string][]s
 		gone := slices.ContainsFunc(loss.Lost, func(l view.Lost) bool {
 			return l.Key == key && (l.What == view.LostKey || l.What == view.LostMaterial)
 		})
-		enabled := slices.ContainsFunc(loss.Without, func(a view.Ability) bool { return a.Key == key && a.Decrypt != view.No })
+		enabled := slices.ContainsFunc(loss.Abilities, func(a view.Ability) bool { return a.Key == key && a.Decrypt != view.No })
 		if gone || !enabled {
 			continue
 		}
 		for _, name := range names {
-			if !slices.ContainsFunc(loss.Without, func(a view.Ability) bool {
+			if !slices.ContainsFunc(loss.Abilities, func(a view.Ability) bool {
 				got, err := x.stage.Decrypt(x.t.Context(), name, a.Region)
 				return a.Key == key && err == nil && got == ""
 			}) {

@@ -101,8 +101,8 @@ func TestBackendThatReportsNoLeaderIsBroken(t *testing.T) {
 		t.Fatal(err)
 	}
 	var out bytes.Buffer
-	minimal := struct{ world.World }{simulated(t, s, 1)}
-	if report := scenario.Run(t.Context(), s, minimal, &out, scenario.Options{}); report.Verdict != scenario.Broken {
+	minimal := struct{ world.Backend }{simulated(t, s, 1)}
+	if report := scenario.Run(t.Context(), s, minimal, &out, scenario.Options{}); report.Verdict != scenario.BackendFailed {
 		t.Errorf("verdict = %s, want broken:\n%s", report.Verdict, &out)
 	}
 }

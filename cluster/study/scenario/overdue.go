@@ -170,7 +170,7 @@ func (r *runner) activeFaults(ctx context.Context) []fault.Rule {
 // hasFaultBetweenRegions reports whether a network fault is active on a link between two Regions.
 func (r *runner) hasFaultBetweenRegions(ctx context.Context) bool {
 	return slices.ContainsFunc(r.activeFaults(ctx), func(f fault.Rule) bool {
-		_, between := faultspec.Reach(f.A, f.B)
+		_, between := faultspec.LinkScopes(f.A, f.B)
 		return between
 	})
 }

@@ -25,7 +25,7 @@ type Part struct {
 // Command is the shell command equivalent to a scenario step.
 type Command struct {
 	Line  int    `json:"line"`
-	Typed string `json:"typed"`
+	Shell string `json:"typed"`
 }
 
 // Parts groups the scenario's steps into the pages of a lesson in the web console. A narration is a step

@@ -122,7 +122,7 @@ func hasUpdateFor(from, to adminapi.KeyState) bool {
 		return false
 	}
 	if !to.Known {
-		return slices.Contains(from.Own.Owes, adminapi.PendingMessage{To: to.Region, What: "record"})
+		return slices.Contains(from.Own.Obligations, adminapi.PendingMessage{To: to.Region, Kind: "record"})
 	}
 	isFenced := func(m adminapi.ListedMember) bool { return m.Region == from.Region && m.Fenced }
 	return !slices.ContainsFunc(to.Shared.Members, isFenced) && unreceived(from, to) != ""

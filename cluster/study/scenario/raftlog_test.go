@@ -136,7 +136,7 @@ check us-east-1 has no EnableKey`)
 
 // fixedLogs is a backend whose nodes report states that real ones pass through too quickly.
 type fixedLogs struct {
-	world.World
+	world.Backend
 	tails []adminapi.RaftTail // of the first nodes; the others do not respond
 }
 

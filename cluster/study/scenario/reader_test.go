@@ -27,7 +27,7 @@ const (
 // slowReader is a [scenario.Audience] that pauses on every page and before every task.
 type slowReader struct {
 	t       *testing.T
-	backend world.World
+	backend world.Backend
 	pages   []scenario.Part
 	skip    time.Duration // of Region time, after each pause
 }
@@ -62,12 +62,12 @@ func (*slowReader) KeyCreated(_, _ string)  {}
 func (*slowReader) StepEnded(scenario.Step) {}
 
 // awsLike is a backend that reports the lag profile of the README's cluster.
-type awsLike struct{ world.World }
+type awsLike struct{ world.Backend }
 
 func (awsLike) LagProfile() (lagprofile.Profile, error) { return lagprofile.Preset("aws-like") }
 
 // readSlowly plays a lesson, under the lag profile of the README's cluster if it is offered there.
-func readSlowly(t *testing.T, s *scenario.Scenario, w world.World, skip time.Duration) {
+func readSlowly(t *testing.T, s *scenario.Scenario, w world.Backend, skip time.Duration) {
 	if scenario.SkipReason(s, awsLike{w}) == "" {
 		runOn(t, w, "lag aws-like")
 	}
@@ -83,7 +83,7 @@ func readSlowly(t *testing.T, s *scenario.Scenario, w world.World, skip time.Dur
 }
 
 // runOn runs steps that need only us-east-1, and that must pass.
-func runOn(t *testing.T, w world.World, steps string) {
+func runOn(t *testing.T, w world.Backend, steps string) {
 	t.Helper()
 	s, err := scenario.Parse("test", "title test\nregions us-east-1\n"+steps)
 	if err != nil {

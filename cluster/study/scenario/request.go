@@ -181,7 +181,7 @@ func parseExpectation(words []string) (language.Expectation, error) {
 	case len(words) == 1 && words[0] == "error":
 		return language.Expectation{Code: anyError}, nil
 	case len(words) == 3 && words[0] == "error" && words[1] == "saying":
-		return language.Expectation{Code: anyError, Said: language.Unquote(words[2])}, nil
+		return language.Expectation{Code: anyError, Message: language.Unquote(words[2])}, nil
 	}
 	return language.Expect(words)
 }
@@ -315,8 +315,8 @@ func checkExpectation(e language.Expectation, r *runner, a world.Response, out a
 	codeMatches := a.Code == e.Code || (e.Code == anyError && a.Code != "")
 	switch {
 	case e.Code == world.Unavailable && unavailable(a):
-	case !codeMatches, !responsepath.MatchWildcard(a.Text, "…"+e.Said+"…"):
-		return &mismatchError{want: strings.TrimSpace("error " + e.Code + " " + e.Said), got: formatOutcome(a)}
+	case !codeMatches, !responsepath.MatchWildcard(a.Text, "…"+e.Message+"…"):
+		return &mismatchError{want: strings.TrimSpace("error " + e.Code + " " + e.Message), got: formatOutcome(a)}
 	}
 	return nil
 }

@@ -42,7 +42,7 @@ func TestUnmetExpectationFails(t *testing.T) {
 		{withKey + "check us-east-1 silent", scenario.Failed, 4, "success"},
 		{withKey + "kill us-east-1\ncheck us-east-1 answers", scenario.Failed, 5, "unavailable"},
 		{withKey + "check invariants hold and us-east-1 $k is Disabled", scenario.Failed, 4, "Enabled"},
-		{withKey + "wait until eu-west-1 $k is Enabled within 2s", scenario.Late, 4, "missing"},
+		{withKey + "wait until eu-west-1 $k is Enabled within 2s", scenario.TimedOut, 4, "missing"},
 		{withKey + "hold 2s eu-west-1 $k is Enabled", scenario.Failed, 4, "missing"},
 		{withKey + "partition us-east-1 eu-west-1\nin us-east-1 ReplicateKey KeyId=$k ReplicaRegion=eu-west-1\ncheck converged", scenario.Failed, 6, "us-east-1 has 1 key waiting to replicate"},
 		{withCiphertext + "check $c fails in us-east-1", scenario.Failed, 6, "decrypts"},
@@ -56,8 +56,8 @@ func TestUnmetExpectationFails(t *testing.T) {
 		{withKey + "kill eu-west-1\nfence eu-west-1 is refused", scenario.Failed, 5, "the command succeeded"},
 		{withKey + "force-promote $k in us-east-1", scenario.Failed, 4, "the key is the primary"},
 		{withKey + "you \"Look\" until us-east-1 $k is Enabled\nheal\nend", scenario.Failed, 4, "$k in us-east-1 is Enabled"},
-		{withKey + "you \"Do it\" until us-east-1 $k is Disabled\nheal\nend", scenario.Late, 4, "$k in us-east-1 is Enabled"},
-		{withCiphertext + "kill us-east-1\nkill us-east-1/leader", scenario.Broken, 7, ""},
+		{withKey + "you \"Do it\" until us-east-1 $k is Disabled\nheal\nend", scenario.TimedOut, 4, "$k in us-east-1 is Enabled"},
+		{withCiphertext + "kill us-east-1\nkill us-east-1/leader", scenario.BackendFailed, 7, ""},
 	} {
 		report, out := runText(t, c.text)
 		if report.Verdict != c.verdict || len(report.Steps) == 0 {
@@ -82,12 +82,12 @@ func TestUnmetExpectationFails(t *testing.T) {
 
 // tamperingBackend modifies the responses of the backend that it wraps.
 type tamperingBackend struct {
-	world.World
+	world.Backend
 	change func(world.Call, *world.Response)
 }
 
 func (l tamperingBackend) Call(ctx context.Context, c world.Call) (world.Response, error) {
-	a, err := l.World.Call(ctx, c)
+	a, err := l.Backend.Call(ctx, c)
 	l.change(c, &a)
 	return a, err
 }
@@ -130,7 +130,7 @@ func TestInvariantViolationsAreDetected(t *testing.T) {
 }
 
 // featurelessBackend supports no optional features.
-type featurelessBackend struct{ world.World }
+type featurelessBackend struct{ world.Backend }
 
 func (featurelessBackend) Supports(f world.Feature) error {
 	return fmt.Errorf("%w %s", world.ErrUnsupported, f)
@@ -177,7 +177,7 @@ func TestUnsupportedScenarioIsSkipped(t *testing.T) {
 }
 
 // failingBackend returns a backend error for every request.
-type failingBackend struct{ world.World }
+type failingBackend struct{ world.Backend }
 
 func (failingBackend) Call(context.Context, world.Call) (world.Response, error) {
 	return world.Response{}, errors.New("injected backend failure")
@@ -191,8 +191,8 @@ func TestBackendErrorIsBroken(t *testing.T) {
 		t.Fatal(err)
 	}
 	report := scenario.Run(t.Context(), s, failingBackend{simulated(t, s, 1)}, &bytes.Buffer{}, scenario.Options{})
-	if report.Verdict != scenario.Broken {
-		t.Errorf("verdict = %v, want %v", report.Verdict, scenario.Broken)
+	if report.Verdict != scenario.BackendFailed {
+		t.Errorf("verdict = %v, want %v", report.Verdict, scenario.BackendFailed)
 	}
 	if want := "injected backend failure"; !strings.Contains(report.Reason, want) {
 		t.Errorf("reason %q lacks %q", report.Reason, want)
@@ -201,7 +201,7 @@ func TestBackendErrorIsBroken(t *testing.T) {
 
 // cancelingBackend cancels the run's context on the first request.
 type cancelingBackend struct {
-	world.World
+	world.Backend
 	stop func()
 }
 

@@ -42,7 +42,7 @@ func simLibrary(t *testing.T) []*scenario.Scenario {
 
 func checksLogs(s *scenario.Scenario) bool { return slices.Contains(s.Needs(), world.RaftLogs) }
 
-func simulated(t *testing.T, s *scenario.Scenario, seed uint64) world.World {
+func simulated(t *testing.T, s *scenario.Scenario, seed uint64) world.Backend {
 	t.Helper()
 	w, err := virtual.New(virtual.Options{Seed: seed, Regions: s.Regions, Nodes: s.Nodes, Generator: new(rsatest.Generator)})
 	if err != nil {
@@ -294,7 +294,7 @@ func TestInThisProcess(t *testing.T) {
 }
 
 // runAndClose runs a scenario and then closes the backend.
-func runAndClose(t *testing.T, s *scenario.Scenario, w world.World, out io.Writer) scenario.Report {
+func runAndClose(t *testing.T, s *scenario.Scenario, w world.Backend, out io.Writer) scenario.Report {
 	report := scenario.Run(t.Context(), s, w, out, scenario.Options{})
 	if err := w.Close(); err != nil {
 		t.Error(err)

@@ -132,7 +132,7 @@ func TestCloseUndoesOnlyItsOwnSettings(t *testing.T) {
 		for _, test := range tests {
 			runOn(t, user, "lag aws-like\n"+resume)
 			w := live.Running(c.Cluster.Cluster, false)
-			actors := []world.World{w, user}
+			actors := []world.Backend{w, user}
 			for i, step := range test.steps {
 				runOn(t, actors[i%2], step)
 			}

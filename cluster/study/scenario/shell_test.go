@@ -50,7 +50,7 @@ end`)
 	var got []string
 	for _, p := range s.Parts() {
 		for _, c := range p.Commands {
-			got = append(got, c.Typed)
+			got = append(got, c.Shell)
 		}
 	}
 	if !slices.Equal(got, want) {

@@ -10,7 +10,7 @@ import (
 )
 
 // SkipReason explains why backend w cannot run the scenario, or returns "" if it can.
-func SkipReason(s *Scenario, w world.World) string {
+func SkipReason(s *Scenario, w world.Backend) string {
 	if err := CheckBackend(s, w); err != nil {
 		return err.Error()
 	}
@@ -18,7 +18,7 @@ func SkipReason(s *Scenario, w world.World) string {
 }
 
 // CheckBackend returns an error if backend w cannot run the scenario.
-func CheckBackend(s *Scenario, w world.World) error {
+func CheckBackend(s *Scenario, w world.Backend) error {
 	if reason, ok := s.SkipReasons[w.Name()]; ok {
 		return errors.New(reason)
 	}

@@ -69,7 +69,7 @@ func splitStatements(text string) (all []*statement) {
 			continue
 		}
 		verb, _, _ := strings.Cut(line, " ")
-		continues := open.depth > 0 && !slices.Contains(verbs[:], verb) && !faultspec.Begins(verb)
+		continues := open.depth > 0 && !slices.Contains(verbs[:], verb) && !faultspec.IsFirstWord(verb)
 		if !continues {
 			finish()
 			current = &statement{line: n}

@@ -18,13 +18,13 @@ const builtInStorePrefix = "vault-"
 
 // accountBackend is a backend with another default account.
 type accountBackend struct {
-	world.World
+	world.Backend
 	account string
 }
 
 func (b accountBackend) Call(ctx context.Context, c world.Call) (world.Response, error) {
 	c.Account = cmp.Or(c.Account, b.account)
-	return b.World.Call(ctx, c)
+	return b.Backend.Call(ctx, c)
 }
 
 // chooseStoreAccount moves a built-in scenario to a new account if an earlier run has left a key store in the

@@ -278,13 +278,13 @@ func TestAssertionCannotPassByItsForm(t *testing.T) {
 		text, pattern string
 		want          scenario.Verdict
 	}{
-		{three, "… => … PRIMARY, … PRIMARY", scenario.Broken},
-		{three, "… => … PRIMARY", scenario.Broken},
-		{three, "… => … => … PRIMARY, … PRIMARY", scenario.Broken},
+		{three, "… => … PRIMARY, … PRIMARY", scenario.BackendFailed},
+		{three, "… => … PRIMARY", scenario.BackendFailed},
+		{three, "… => … => … PRIMARY, … PRIMARY", scenario.BackendFailed},
 		{three, "… => … PRIMARY, … PRIMARY, …", scenario.Failed},
 		{three, "… => …PRIMARY…PRIMARY…", scenario.Failed},
 		{three, "… => … => …PRIMARY…PRIMARY…", scenario.Passed},
-		{requests, "ok, …Exception => …", scenario.Broken},
+		{requests, "ok, …Exception => …", scenario.BackendFailed},
 		{rotated, "… => … PRIMARY, … PRIMARY", scenario.Failed},
 		{rotated, "… => Enabled PRIMARY, Updating PRIMARY", scenario.Failed},
 		{rotated, "… => … => Enabled REPLICA, Enabled PRIMARY", scenario.Failed},

@@ -43,12 +43,12 @@ import (
 // Options configures a test cluster.
 type Options struct {
 	operate.Options
-	Folder    string             // existing cluster directory; empty creates a new one
+	DataDir   string             // existing cluster directory; empty creates a new one
 	Crashable bool               // use in-memory disks that can simulate power loss
 	Change    func(*node.Config) // optional hook to edit each node's config before it starts
 	Gateway   gateway.Config     // see inprocess.Options.Gateway
-	// Rough, if non-nil, makes killed nodes crash in the middle of a write instead of immediately.
-	Rough *Crasher
+	// Crasher, if non-nil, makes killed nodes crash in the middle of a write instead of immediately.
+	Crasher *Crasher
 	// Failed is called when a node hits a fatal error, before the node restarts. If nil, a fatal
 	// error fails the test.
 	Failed func(name string, err error)
@@ -89,7 +89,7 @@ func (c *Cluster) Halted() bool { return c.halted.Load() }
 // network.
 func New(t testing.TB, o Options) *Cluster {
 	t.Helper()
-	dir := o.Folder
+	dir := o.DataDir
 	if dir == "" {
 		dir = nodetest.TempDir(t)
 	}
@@ -152,16 +152,16 @@ func (c *Cluster) run(ctx context.Context, dir layout.Dir, name string, log *slo
 }
 
 func (c *Cluster) kill(name string) error {
-	if c.options.Rough != nil {
-		return c.options.Rough.kill(c.Machines, name)
+	if c.options.Crasher != nil {
+		return c.options.Crasher.kill(c.Machines, name)
 	}
 	return c.Machines.Kill(name)
 }
 
 // EndCrashes calls [Crasher.Stop] if the cluster has a Crasher.
 func (c *Cluster) EndCrashes() {
-	if c.options.Rough != nil {
-		c.options.Rough.Stop()
+	if c.options.Crasher != nil {
+		c.options.Crasher.Stop()
 	}
 }
 

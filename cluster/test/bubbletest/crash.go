@@ -24,8 +24,8 @@ type Crasher struct {
 // called before r is used.
 func (r *Crasher) OnCrash(f func(op string, powerLost bool)) { r.onCrash = f }
 
-// NewRough returns a crash injector with the given random seed.
-func NewRough(seed uint64) *Crasher { return &Crasher{rand: rand.New(rand.NewPCG(seed, 0))} }
+// NewCrasher returns a crash injector with the given random seed.
+func NewCrasher(seed uint64) *Crasher { return &Crasher{rand: rand.New(rand.NewPCG(seed, 0))} }
 
 // crashPoints lists the writes at which a node can be crashed, as prefixes of the names passed to
 // node.Machine.OnWrite.
@@ -99,6 +99,6 @@ func (r *Crasher) crashOnRestart(m *nodetest.Machines, on *nodetest.Machine, nam
 		_ = r.crash(m, name, op) // fails if the node is being replaced, which is harmless
 	case <-time.After(crashPointTimeout):
 		m.Disarm(name)
-	case <-on.Gone:
+	case <-on.Killed:
 	}
 }

@@ -23,7 +23,7 @@ func TestStopAwaitsArmedCrash(t *testing.T) {
 			machine, err := machines.Start(name)
 			kmstest.OK(t, err)
 
-			crasher := NewRough(seed)
+			crasher := NewCrasher(seed)
 			crasher.nodeStarted(machines, machine, name)
 			time.AfterFunc(crashPointTimeout/2, func() {
 				for _, op := range crashPoints {

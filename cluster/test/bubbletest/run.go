@@ -69,8 +69,8 @@ func (c *Cluster) runOnce(
 	if c.options.Change != nil {
 		c.options.Change(&config)
 	}
-	if c.options.Rough != nil { // sometimes crash the node soon after it starts
-		c.options.Rough.nodeStarted(machines, machine, name)
+	if c.options.Crasher != nil { // sometimes crash the node soon after it starts
+		c.options.Crasher.nodeStarted(machines, machine, name)
 	}
 	go func() {
 		defer close(r.started)
@@ -113,7 +113,7 @@ func (r *nodeRun) awaitEnd(ctx context.Context, machines *nodetest.Machines, nam
 		if c.options.Halt {
 			defer wake.Sleep(ctx, exitDelay) // delay the restart, as a service manager would
 		}
-	case <-machine.Gone: // crash injection, or a kill command that also cancels ctx
+	case <-machine.Killed: // crash injection, or a kill command that also cancels ctx
 		restart = true
 	}
 	c.closing.Go(func() { r.close() }) // stop the crashed node's remaining goroutines

@@ -24,12 +24,12 @@ func Serve(t testing.TB, o Options, flags ...string) *Cluster {
 	t.Helper()
 	nodetest.PrepareBubble(t)
 	const crashable = false
-	machines := nodetest.NewMachines(layout.Dir(o.Folder), crashable)
+	machines := nodetest.NewMachines(layout.Dir(o.DataDir), crashable)
 	c := &Cluster{Machines: machines, t: t, log: nodetest.Log(t), options: o}
 	c.HTTP = &http.Client{Transport: network.HTTP(machines.Net.Host())}
 	t.Cleanup(c.HTTP.CloseIdleConnections)
 	config := &inprocess.ServeConfig{
-		Dir:         o.Folder,
+		Dir:         o.DataDir,
 		DefaultPort: operate.DefaultPort,
 		Gateway:     o.Gateway,
 		Log:         c.log,

@@ -105,7 +105,7 @@ func (n *node) loadFaultsAndSettings(d layout.Dir) error {
 	if err := n.faults.Set(table); err != nil {
 		return err
 	}
-	settings, err := replication.LoadSettings(d.DialsFile())
+	settings, err := replication.LoadSettings(d.ReplicationFile())
 	if err != nil {
 		return err
 	}

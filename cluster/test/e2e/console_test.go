@@ -35,7 +35,7 @@ func TestConsole(t *testing.T) {
 			s.consoleRequest(t, http.MethodGet, "live", "", &update)
 			for _, row := range update.Keys.Value.Rows {
 				for i, region := range update.Keys.Value.Regions {
-					if m := row.Members[i]; region == west && m != nil && (m.Promised && want == "promised" || m.State == want) {
+					if m := row.Members[i]; region == west && m != nil && (m.Requested && want == "promised" || m.State == want) {
 						return nil
 					}
 				}

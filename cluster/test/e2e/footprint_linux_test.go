@@ -349,7 +349,7 @@ func (f *footprint) measureReplica(t *testing.T, s subject) {
 
 // measureWrites runs two workloads of `meridian bench` against the gateway of serve.
 func (f *footprint) measureWrites(t *testing.T) {
-	for _, kind := range bench.Kinds() {
+	for _, kind := range bench.Workloads() {
 		if kind.Name != "UpdateAlias" && kind.Name != "CreateKey" {
 			continue
 		}
@@ -358,14 +358,14 @@ func (f *footprint) measureWrites(t *testing.T) {
 			for _, s := range f.all {
 				servers = append(servers, bench.Server{Name: s.name, Addr: s.start(t).addr, Region: east})
 			}
-			result, err := bench.Run(t.Context(), bench.Options{Rounds: f.rounds, Turn: 1500 * time.Millisecond}, kind, servers)
+			result, err := bench.Run(t.Context(), bench.Options{Rounds: f.rounds, RoundTime: 1500 * time.Millisecond}, kind, servers)
 			ok(t, err)
 			first := result.Scores[0]
 			for _, score := range result.Scores {
-				for round, result := range score.Turns {
+				for round, result := range score.Rounds {
 					f.add("`serve`: "+kind.Name+" per second", score.Server, result.PerSecond)
 					if first.Server == localKMS {
-						f.add("`serve`: "+kind.Name+" per second, as a share of local-kms's", score.Server, result.PerSecond/first.Turns[round].PerSecond)
+						f.add("`serve`: "+kind.Name+" per second, as a share of local-kms's", score.Server, result.PerSecond/first.Rounds[round].PerSecond)
 					}
 				}
 			}

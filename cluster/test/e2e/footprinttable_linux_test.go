@@ -70,10 +70,10 @@ func summarize(samples []float64) string {
 		return strconv.FormatFloat(v, 'g', 3, 64)
 	}
 	s := bench.SpreadOf(samples)
-	if s.Least == s.Most {
+	if s.Min == s.Max {
 		return format(s.Median)
 	}
-	return fmt.Sprintf("%s (%s–%s)", format(s.Median), format(s.Least), format(s.Most))
+	return fmt.Sprintf("%s (%s–%s)", format(s.Median), format(s.Min), format(s.Max))
 }
 
 func TestFootprintTable(t *testing.T) {

@@ -92,7 +92,7 @@ func TestRemoteNodeObeysSyncedFaults(t *testing.T) {
 	c.invite(t, &cluster{data: filepath.Join(t.TempDir(), "there")}, name)
 	dir := layout.Dir(c.data)
 	settings := replication.Settings{Format: replication.SettingsFormat, Version: version}
-	ok(t, layout.WriteFile(dir.DialsFile(), settings, 0o644))
+	ok(t, layout.WriteFile(dir.ReplicationFile(), settings, 0o644))
 	ok(t, layout.WriteFile(dir.FaultsFile(), fault.Table{Format: fault.Format, Version: version}, 0o644))
 
 	admin, err := adminapi.Connect(nil, dir, name)

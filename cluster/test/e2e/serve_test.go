@@ -142,8 +142,8 @@ func TestServe(t *testing.T) {
 	if err := s.process.Wait(); err != nil {
 		t.Errorf("exit status after SIGTERM: %v", err)
 	}
-	if _, err := os.Stat(overview.Folder); overview.Folder == "" || !os.IsNotExist(err) {
-		t.Errorf("temporary directory %q was not removed: %v", overview.Folder, err)
+	if _, err := os.Stat(overview.Dir); overview.Dir == "" || !os.IsNotExist(err) {
+		t.Errorf("temporary directory %q was not removed: %v", overview.Dir, err)
 	}
 }
 

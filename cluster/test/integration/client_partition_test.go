@@ -57,8 +57,8 @@ func TestKeyHistoryAcrossPartition(t *testing.T) {
 		if len(partitioned.Violations) != 0 {
 			t.Errorf("violations during the partition = %+v, want none", partitioned.Violations)
 		}
-		if partitioned.States[0].Own.Owes[0].To != west {
-			t.Errorf("target of the pending replication = %q, want %q", partitioned.States[0].Own.Owes[0].To, west)
+		if partitioned.States[0].Own.Obligations[0].To != west {
+			t.Errorf("target of the pending replication = %q, want %q", partitioned.States[0].Own.Obligations[0].To, west)
 		}
 		lags, _, err := c.Client().KeyLags(ctx, &name)
 		kmstest.OK(t, err)
@@ -72,8 +72,8 @@ func TestKeyHistoryAcrossPartition(t *testing.T) {
 		if behind[0].Records != 1 {
 			t.Errorf("pending key records = %v, want 1", behind[0].Records)
 		}
-		if behind[0].Has == behind[0].Newest {
-			t.Errorf("the lagging Region has the newest version %v, want an older one", behind[0].Has)
+		if behind[0].Received == behind[0].Newest {
+			t.Errorf("the lagging Region has the newest version %v, want an older one", behind[0].Received)
 		}
 		kmstest.OK(t, c.Heal(ctx, "", ""))
 

@@ -445,10 +445,10 @@ func TestExplainReproducesRandomRequests(t *testing.T) {
 		for n := range sizetest.Budget(t, 300) {
 			s := requestgen.Step{
 				Operation: operations[random.IntN(len(operations))], Region: regions[random.IntN(3)], Other: west,
-				Alias: "alias/a", Text: "text", Plaintext: []byte("x"), Guest: random.IntN(4) == 0, Seed: random.Uint64(),
+				Alias: "alias/a", Text: "text", Plaintext: []byte("x"), CrossAccount: random.IntN(4) == 0, Seed: random.Uint64(),
 			}
 			if n%50 == 0 {
-				s.Region, s.Guest = east, false
+				s.Region, s.CrossAccount = east, false
 				spec := requestgen.Spec{Account: g.Accounts[0], Kind: requestgen.Symmetric, MultiRegion: true}
 				key = cmp.Or(g.Create(x.t.Context(), spec, s, west), key)
 			}

@@ -137,7 +137,7 @@ func TestNoRouteRevealsTheAccessCode(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	code, err := controlapi.IssueAccessCode(layout.Dir(overview.Folder))
+	code, err := controlapi.IssueAccessCode(layout.Dir(overview.Dir))
 	if err != nil {
 		t.Fatal(err)
 	}

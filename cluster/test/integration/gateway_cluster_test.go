@@ -119,8 +119,8 @@ func TestRecordedHistoryIsLinearizable(t *testing.T) {
 	if v.Checked == 0 {
 		t.Error("the checker judged no request")
 	}
-	last := slices.IndexFunc(h.Entries, func(e history.Entry) bool { return e.Operation == "DescribeKey" && e.Answer.Description == "three" })
-	h.Entries[last].Answer.Description = "one"
+	last := slices.IndexFunc(h.Entries, func(e history.Entry) bool { return e.Operation == "DescribeKey" && e.Response.Description == "three" })
+	h.Entries[last].Response.Description = "one"
 	if v := clients.Linearizable(h, clients.Options{}); v.Violation == "" {
 		t.Errorf("the checker missed a stale read: %+v", v)
 	}

@@ -108,7 +108,7 @@ func (f *restartFixture) wantChecked(want int) {
 	h, err := recording.Load(f.path)
 	kmstest.OK(f.t, err)
 	verdicts := clients.All(h, clients.Options{})
-	if v := verdicts[len(verdicts)-1]; v.Judge != "logged" || v.Checked != want {
+	if v := verdicts[len(verdicts)-1]; v.Checker != "logged" || v.Checked != want {
 		f.t.Errorf("the last verdict is\n%v\nwant logged with %d writes", v, want)
 	}
 }

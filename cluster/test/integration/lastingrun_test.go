@@ -95,7 +95,7 @@ func (r *lastingRun) serveAfter(downtime time.Duration, dir string, regions ...s
 		kmstest.OK(r.t, r.Close())
 	}
 	time.Sleep(downtime)
-	o := bubbletest.Options{Folder: dir, Change: r.onStart}
+	o := bubbletest.Options{DataDir: dir, Change: r.onStart}
 	r.Cluster = bubbletest.Serve(r.t, o, "--regions", strings.Join(regions, ","))
 	if dir != "" {
 		time.Sleep(61 * time.Second)
@@ -133,7 +133,7 @@ func (r *lastingRun) backUp(region string) (file, ring string) {
 func (r *lastingRun) startRestored() {
 	dir := r.restoreDaysLater()
 	time.Sleep(time.Until(time.Now().Truncate(time.Minute).Add(time.Minute + time.Second))) // just after a rotation check
-	r.Cluster = bubbletest.New(r.t, bubbletest.Options{Folder: dir})
+	r.Cluster = bubbletest.New(r.t, bubbletest.Options{DataDir: dir})
 
 	r.restoredKey = r.KMS(east).Make(true)
 	r.addReplica(east, r.restoredKey, west)
@@ -285,16 +285,16 @@ func (r *lastingRun) changeStatus() {
 	} else {
 		r.must(r.KMS(east).EnableKey(r.t.Context(), &kms.EnableKeyInput{KeyId: &r.statusKey}))
 	}
-	version := r.stateOf(east, r.statusKey).SV
+	version := r.stateOf(east, r.statusKey).StatusVersion
 	r.expect(fmt.Sprintf("the status %d of %s", version, r.statusKey), func() error {
-		known := r.stateOf(west, r.statusKey).Knows
+		known := r.stateOf(west, r.statusKey).ReplicaStatuses
 		// A recovering primary discards statuses, and the next one has a lag of its own. That is a documented
 		// exception. The final wait for convergence still requires a status.
 		primaryLostLog := r.disaster == emptied || r.disaster == recovered
 		if primaryLostLog && len(known) == 0 {
 			return nil
 		}
-		if len(known) == 0 || known[0].SV < version {
+		if len(known) == 0 || known[0].StatusVersion < version {
 			return fmt.Errorf("the primary has %+v", known)
 		}
 		return nil

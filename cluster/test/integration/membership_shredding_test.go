@@ -35,8 +35,8 @@ func (c *realCluster) wantShredding(waitsFor ...string) {
 	status, err := leader.Status(c.t.Context())
 	kmstest.OK(c.t, err)
 	var got []string
-	if status.Undestroyed != nil {
-		got = status.Undestroyed.Nodes
+	if status.ShredBacklog != nil {
+		got = status.ShredBacklog.Nodes
 	}
 	logged := false
 	for e, err := range leader.Events(c.t.Context(), adminapi.EventQuery{}) {

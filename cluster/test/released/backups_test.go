@@ -118,7 +118,7 @@ func TestFlatRingDirectorySurvives(t *testing.T) {
 		afterRetention(t, func(t *testing.T) {
 			dir, _ := restore(t, backup, rings)
 			schedule := operate.Schedule{BackupTo: backups, BackupKeyring: rings}
-			c := bubbletest.New(t, bubbletest.Options{Folder: dir, Options: operate.Options{Schedule: schedule}})
+			c := bubbletest.New(t, bubbletest.Options{DataDir: dir, Options: operate.Options{Schedule: schedule}})
 			backUp(t, c)
 			wantUnchanged(t, before)
 			restore(t, backup, rings)
@@ -159,7 +159,7 @@ func TestScheduledBackupsRestore(t *testing.T) {
 	afterRetention(t, func(t *testing.T) {
 		for i, last := range keys {
 			dir, _ := restore(t, filepath.Join(root, last.File), filepath.Join(root, "rings"))
-			c := bubbletest.New(t, bubbletest.Options{Folder: dir})
+			c := bubbletest.New(t, bubbletest.Options{DataDir: dir})
 			for _, key := range keys[:i+1] {
 				c.KMS(east).Opens(key.Ciphertext, "hi")
 			}
@@ -175,7 +175,7 @@ func TestUpgradeLeavesScheduledBackupsToPrune(t *testing.T) {
 	backups, rings := filepath.Join(root, "backups"), filepath.Join(root, "rings")
 	before := readTree(t, backups, filepath.Join(rings, east, "generations"))
 	afterRetention(t, func(t *testing.T) {
-		c := bubbletest.New(t, bubbletest.Options{Folder: filepath.Join(root, "second"), Options: operate.Options{Port: 21000}})
+		c := bubbletest.New(t, bubbletest.Options{DataDir: filepath.Join(root, "second"), Options: operate.Options{Port: 21000}})
 		destroyKey(t, c, keys[0].Key)
 		backUp(t, c)
 		wantUnchanged(t, before)

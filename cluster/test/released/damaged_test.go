@@ -52,7 +52,7 @@ func withDamagedKeys(t *testing.T, test func(t *testing.T, root string, keys map
 
 func TestRotationRepairsKeyWithoutMaterial(t *testing.T) {
 	withDamagedKeys(t, func(t *testing.T, root string, keys map[string]damagedKey) {
-		c := bubbletest.New(t, bubbletest.Options{Folder: filepath.Join(root, "data"), Options: operate.Options{Port: 21000}})
+		c := bubbletest.New(t, bubbletest.Options{DataDir: filepath.Join(root, "data"), Options: operate.Options{Port: 21000}})
 		time.Sleep(time.Minute) // for the handoff to time out
 
 		v, err := c.Client().Verify(t.Context())
@@ -102,7 +102,7 @@ func TestRotationRepairsRestoredKeyWithoutMaterial(t *testing.T) {
 		if len(lostKeys) > 0 {
 			t.Errorf("restore reports lost key material of %q", lostKeys)
 		}
-		c := bubbletest.New(t, bubbletest.Options{Folder: dir})
+		c := bubbletest.New(t, bubbletest.Options{DataDir: dir})
 		user := c.KMS(east).Trying(testkit.ElectionAttempts)
 		rotateAndUse(t, keys["single"], user, user)
 

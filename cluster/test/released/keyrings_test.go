@@ -37,7 +37,7 @@ func upgrade(
 			firstKey, err := os.ReadFile(filepath.Join(root, "first.key"))
 			kmstest.OK(t, err)
 			afterRetention(t, func(t *testing.T) {
-				c := bubbletest.New(t, bubbletest.Options{Folder: dir, Options: operate.Options{Port: 21000}})
+				c := bubbletest.New(t, bubbletest.Options{DataDir: dir, Options: operate.Options{Port: 21000}})
 				c.KMS(east).Trying(testkit.ElectionAttempts).Make(false)
 				test(t, c, root, string(firstKey))
 			})

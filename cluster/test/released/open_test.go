@@ -92,7 +92,7 @@ func TestReleasedDataOpensFiveYearsLater(t *testing.T) {
 		kmstest.OK(t, err)
 
 		runAt(t, recordedAt(t, releaseDir).AddDate(5, 0, 0), func(t *testing.T) {
-			c := bubbletest.New(t, bubbletest.Options{Folder: dir, Options: operate.Options{Port: file.Port}})
+			c := bubbletest.New(t, bubbletest.Options{DataDir: dir, Options: operate.Options{Port: file.Port}})
 			time.Sleep(10 * time.Second) // the leaders do the overdue work
 			for _, old := range read[exchange](t, filepath.Join(releaseDir, "answers.jsonl")) {
 				switch old.Operation {
@@ -166,7 +166,7 @@ func checkCluster(t *testing.T, releaseDir, dir string) {
 	file, err := layout.ReadCluster(layout.Dir(dir))
 	kmstest.OK(t, err)
 	runAt(t, recordedAt(t, releaseDir).Add(2*time.Hour), func(t *testing.T) {
-		c := bubbletest.New(t, bubbletest.Options{Folder: dir, Options: operate.Options{Port: file.Port}})
+		c := bubbletest.New(t, bubbletest.Options{DataDir: dir, Options: operate.Options{Port: file.Port}})
 		sent := 0
 		for _, old := range recorded {
 			if _, exists := c.File.Region(old.Region); !exists { // skip Regions that are not in the backup

@@ -29,7 +29,7 @@ func TestReleasedPendingWorkFinishes(t *testing.T) {
 
 	// At a later start, the timeout of the handoff could roll it back first.
 	runAt(t, killedAt.Add(2*time.Second), func(t *testing.T) {
-		options := bubbletest.Options{Folder: filepath.Join(root, "data"), Options: operate.Options{Port: 21000}}
+		options := bubbletest.Options{DataDir: filepath.Join(root, "data"), Options: operate.Options{Port: 21000}}
 		c := bubbletest.New(t, options)
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 		defer cancel()

@@ -28,17 +28,17 @@ func claims(t *testing.T, fx *fixture) {
 	known, err := set.ParseKnown(string(text))
 	ok(t, err)
 	report, err := compare.Run(t.Context(), set.Claims, endpoint.Endpoint{
-		URL: "http://127.0.0.1", Key: fx.cluster.Caller, HTTP: &http.Client{Transport: byRegion{fx}}, Heard: fx.recorder.recordError,
-	}, compare.Options{Regions: []string{"us-east-1", "eu-west-1"}, Patience: time.Minute, Note: t.Errorf})
+		URL: "http://127.0.0.1", Key: fx.cluster.Caller, HTTP: &http.Client{Transport: byRegion{fx}}, OnResponse: fx.recorder.recordError,
+	}, compare.Options{Regions: []string{"us-east-1", "eu-west-1"}, Timeout: time.Minute, Notify: t.Errorf})
 	ok(t, err)
-	all := compare.Strictness{Words: true, SecondHand: true}
+	all := compare.Strictness{Messages: true, SecondHand: true}
 	if *rewrite {
 		ok(t, os.WriteFile(knownDifferences, []byte(report.Differences(known, all).String()), 0o644))
 		return
 	}
-	worse, better := report.Against(known, all)
+	worse, better := report.CompareWith(known, all)
 	for _, r := range worse {
-		t.Errorf("%s: %s\n%s\nAWS  %s\nhere %s", r.ID, r.Title, r.Call, r.AWS, r.Here)
+		t.Errorf("%s: %s\n%s\nAWS  %s\nhere %s", r.ID, r.Title, r.Request, r.Expected, r.Actual)
 	}
 	manual, err := os.ReadFile("../../../docs/differences.md")
 	ok(t, err)

@@ -43,7 +43,7 @@ func extendXKSTimeout(c *node.Config) {
 	open := c.KeyManagers
 	options := xks.Options{
 		Routes: c.Layout.XKSRoutes(),
-		Within: func(ctx context.Context) (context.Context, context.CancelFunc) {
+		WithTimeout: func(ctx context.Context) (context.Context, context.CancelFunc) {
 			return context.WithTimeout(ctx, time.Minute)
 		},
 	}

@@ -42,10 +42,10 @@ type Pool struct {
 
 // Config configures a Pool.
 type Config struct {
-	Providers []primitive.Provider // defaults to Providers()
-	Rand      io.Reader            // random source passed to the providers
-	Ready     int                  // number of spare keys to keep for each requested spec
-	Waiting   int                  // queue limit; on overflow, the last request in the queue gets ErrBusy
+	Providers  []primitive.Provider // defaults to Providers()
+	Rand       io.Reader            // random source passed to the providers
+	Spares     int                  // number of spare keys to keep for each requested spec
+	MaxWaiting int                  // queue limit; on overflow, the last request in the queue gets ErrBusy
 }
 
 type waiter struct {
@@ -131,7 +131,7 @@ func (p *Pool) enqueue(owner, spec string) *waiter {
 		at = len(p.waiting)
 	}
 	p.waiting = slices.Insert(p.waiting, at, w)
-	if len(p.waiting) > p.config.Waiting {
+	if len(p.waiting) > p.config.MaxWaiting {
 		last := len(p.waiting) - 1
 		p.waiting[last].result <- keyResult{err: ErrBusy}
 		p.waiting = slices.Delete(p.waiting, last, last+1)
@@ -220,7 +220,7 @@ func (p *Pool) nextRefill() (string, bool) {
 	}
 	for _, provider := range p.config.Providers {
 		spec := provider.Spec()
-		if p.requested[spec] && len(p.ready[spec])+p.generating[spec] < p.config.Ready {
+		if p.requested[spec] && len(p.ready[spec])+p.generating[spec] < p.config.Spares {
 			return spec, true
 		}
 	}
@@ -238,7 +238,7 @@ func (p *Pool) deliver(spec string, result keyResult) {
 		p.waiting = slices.Delete(p.waiting, i, i+1)
 	case result.err != nil:
 		p.requested[spec] = false // stop refilling until the next request
-	case p.closed || len(p.ready[spec]) >= p.config.Ready:
+	case p.closed || len(p.ready[spec]) >= p.config.Spares:
 		result.material.Destroy()
 	default:
 		p.ready[spec] = append(p.ready[spec], result.material)

@@ -81,7 +81,7 @@ func (o outcome) expect(t *testing.T, name string) {
 func TestPoolServesInOrderAndKeepsSpares(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a, b := newFakeProvider("A"), newFakeProvider("B")
-		p := rsa.NewPool(rsa.Config{Providers: []primitive.Provider{a, b}, Ready: 2, Waiting: 3})
+		p := rsa.NewPool(rsa.Config{Providers: []primitive.Provider{a, b}, Spares: 2, MaxWaiting: 3})
 		if a.failPending() || b.failPending() {
 			t.Error("pool generates keys before any request")
 		}
@@ -122,7 +122,7 @@ func TestPoolServesInOrderAndKeepsSpares(t *testing.T) {
 func TestAttackManyRSAKeys(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		long, short := newFakeProvider("RSA_4096"), newFakeProvider("RSA_2048")
-		p := rsa.NewPool(rsa.Config{Providers: []primitive.Provider{long, short}, Waiting: 16})
+		p := rsa.NewPool(rsa.Config{Providers: []primitive.Provider{long, short}, MaxWaiting: 16})
 		var greedy []chan outcome
 		for range 17 {
 			greedy = append(greedy, requestAs(t.Context(), p, "greedy", "RSA_4096"))
@@ -156,7 +156,7 @@ func TestAttackManyRSAKeys(t *testing.T) {
 func TestPoolFailure(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a := newFakeProvider("A")
-		p := rsa.NewPool(rsa.Config{Providers: []primitive.Provider{a}, Ready: 1, Waiting: 1})
+		p := rsa.NewPool(rsa.Config{Providers: []primitive.Provider{a}, Spares: 1, MaxWaiting: 1})
 		call := request(t.Context(), p, "A")
 		want := errors.New("no randomness")
 		a.fails <- want
@@ -180,7 +180,7 @@ func TestPoolFailure(t *testing.T) {
 func TestPoolCanceledRequest(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a := newFakeProvider("A")
-		p := rsa.NewPool(rsa.Config{Providers: []primitive.Provider{a}, Ready: 1, Waiting: 2})
+		p := rsa.NewPool(rsa.Config{Providers: []primitive.Provider{a}, Spares: 1, MaxWaiting: 2})
 		ctx, cancel := context.WithCancel(t.Context())
 		leaves, stays := request(ctx, p, "A"), request(t.Context(), p, "A")
 		cancel()
@@ -197,7 +197,7 @@ func TestPoolCanceledRequest(t *testing.T) {
 func TestPoolClosesWhileCallsWait(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a := newFakeProvider("A")
-		p := rsa.NewPool(rsa.Config{Providers: []primitive.Provider{a}, Ready: 1, Waiting: 1})
+		p := rsa.NewPool(rsa.Config{Providers: []primitive.Provider{a}, Spares: 1, MaxWaiting: 1})
 		call := request(t.Context(), p, "A")
 		closed := make(chan struct{})
 		go func() { p.Close(); close(closed) }()
@@ -213,7 +213,7 @@ func TestPoolClosesWhileCallsWait(t *testing.T) {
 }
 
 func TestPoolOfRealKeys(t *testing.T) {
-	p := rsa.NewPool(rsa.Config{Waiting: 1})
+	p := rsa.NewPool(rsa.Config{MaxWaiting: 1})
 	defer p.Close()
 	m, err := p.Generate(t.Context(), "", "RSA_2048")
 	if err != nil {
@@ -235,7 +235,7 @@ func TestPoolOfRealKeys(t *testing.T) {
 func TestPoolServesRequestsBeforeRefills(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		long, short := newFakeProvider("RSA_4096"), newFakeProvider("RSA_2048")
-		p := rsa.NewPool(rsa.Config{Providers: []primitive.Provider{long, short}, Ready: 1, Waiting: 2})
+		p := rsa.NewPool(rsa.Config{Providers: []primitive.Provider{long, short}, Spares: 1, MaxWaiting: 2})
 		first := request(t.Context(), p, "RSA_4096")
 		long.finish("first")
 		(<-first).expect(t, "first")

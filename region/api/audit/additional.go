@@ -12,7 +12,7 @@ import (
 // identifies the key material, grant, custom key store and attested recipient that the request used. The result
 // is valid until the next call, which reuses its buffer.
 func (r *recorder) additionalOf(c *Call) []byte {
-	if denied(c.Fault) { // after AccessDeniedException, the caller may not learn anything about the key
+	if denied(c.Err) { // after AccessDeniedException, the caller may not learn anything about the key
 		return nil
 	}
 	used := &c.Call.Used     // what the operation reported that it acted on
@@ -50,7 +50,7 @@ func nonEmpty(b []byte) []byte {
 // materialOf returns the ID of the key material that served a successful request. If the operation
 // reported none, it returns the named field of the response.
 func materialOf(c *Call, key kmsapi.UsedKey, member string) string {
-	if c.Fault != nil || key.MaterialID == [32]byte{} {
+	if c.Err != nil || key.MaterialID == [32]byte{} {
 		return textIn(c.Output, member)
 	}
 	return hex.EncodeToString(key.MaterialID[:])

@@ -32,7 +32,7 @@ func record(t *testing.T, dir string, names ...string) {
 		t.Fatal(err)
 	}
 	for _, name := range names {
-		l.NoteEvent(Event{Name: name})
+		l.RecordEvent(Event{Name: name})
 	}
 	l.Close()
 }
@@ -105,7 +105,7 @@ func TestHeadCoversOnlySyncedRecords(t *testing.T) {
 		t.Errorf("of an empty log: %+v, %v", l.Head(), err)
 	}
 	for i := range 50 {
-		l.Note(numbered(i))
+		l.Record(numbered(i))
 	}
 	if l.Head() != (Head{}) {
 		t.Errorf("Head before Sync = %+v, want zero", l.Head())
@@ -144,7 +144,7 @@ func TestCheckDetectsMissingOldestRecords(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := open(t, func(c *Config) { c.MaxFile, c.MaxFiles = 4000, 3 })
 		for i := range 40 {
-			l.Note(numbered(i))
+			l.Record(numbered(i))
 			time.Sleep(time.Second)
 			files, _ := fileNumbers(l.config.Dir)
 			for name, remove := range removals {

@@ -21,7 +21,7 @@ func copyOf(t *testing.T, l *Log) string {
 // restart opens the log in dir, records one request, closes the log, and returns all its records.
 func restart(t *testing.T, dir string) (names []string, records []*Record) {
 	l := open(t, func(c *Config) { c.Dir = dir })
-	l.Note(numbered(2))
+	l.Record(numbered(2))
 	l.Close()
 	if result, err := Check(dir, nil); err != nil || len(result.Problems) > 0 {
 		t.Errorf("broken hash chain: %v, %v", result.Problems, err)
@@ -40,7 +40,7 @@ func TestCrashIsRecordedOnce(t *testing.T) {
 		l := open(t, func(*Config) {})
 		call := numbered(1)
 		call.At = 1234
-		l.Note(call)
+		l.Record(call)
 		time.Sleep(time.Second)
 		dir := copyOf(t, l)
 
@@ -75,7 +75,7 @@ func TestFlushSyncsQueuedRecords(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := open(t, func(c *Config) { c.Queue = 2 })
 		for i := range 4 { // overflows the queue
-			l.Note(numbered(i))
+			l.Record(numbered(i))
 		}
 		if err := l.Flush(); err != nil {
 			t.Fatal(err)

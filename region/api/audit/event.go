@@ -34,12 +34,12 @@ type Event struct {
 	Material string
 	// Store is the custom key store of a deleted key, or nil.
 	Store *kmsapi.UsedStore
-	// Fault is the API error if the action failed, or nil.
-	Fault *kmsapi.Error
+	// Err is the API error if the action failed, or nil.
+	Err *kmsapi.Error
 }
 
-// NoteEvent queues an audit record for e. Like [Log.Note], it never blocks.
-func (l *Log) NoteEvent(e Event) { l.enqueue(&queueItem{event: &e, size: 1024}) }
+// RecordEvent queues an audit record for e. Like [Log.Record], it never blocks.
+func (l *Log) RecordEvent(e Event) { l.enqueue(&queueItem{event: &e, size: 1024}) }
 
 // appendEvent appends to b the CloudTrail record for an action that had no local API request, such as
 // an automatic rotation. It is an AwsServiceEvent, unless event.API marks an action that CloudTrail
@@ -61,14 +61,14 @@ func (r *recorder) appendEvent(b []byte, event *Event) []byte {
 	if event.Input != nil {
 		e.parameters = r.structure(nil, event.Input) // as JSON, in a new buffer
 	}
-	if denied(event.Fault) {
+	if denied(event.Err) {
 		e.omitParameters() // CloudTrail leaves requestParameters null after AccessDeniedException
 	}
 
 	// The outcome is an API error, a response, or else the details of a service event.
 	switch {
-	case event.Fault != nil:
-		e.code, e.message = event.Fault.Code, clip(event.Fault.Message, maxMessage)
+	case event.Err != nil:
+		e.code, e.message = event.Err.Code, clip(event.Err.Message, maxMessage)
 		e.denial = event.denial()
 	case event.Output != nil:
 		e.elements = r.structure(nil, event.Output)
@@ -99,7 +99,7 @@ func (r *recorder) appendEvent(b []byte, event *Event) []byte {
 // denial describes the checks by which this Region rejected another Region's request after its response, or is nil.
 func (e *Event) denial() *kmsapi.Denial {
 	check := kmsapi.CheckPrimary
-	var kind keyengine.Kind
+	var kind keyengine.KeyKind
 	if e.Name == "CreateKey" {
 		check = kmsapi.CheckReplica
 		kind.Spec, _ = kmsapi.Text(e.Input, "KeySpec")
@@ -110,7 +110,7 @@ func (e *Event) denial() *kmsapi.Denial {
 	if e.Caller != nil && e.Caller.RequestTime != 0 {
 		at = e.Caller.RequestTime
 	}
-	return keyengine.RemoteDenial(e.Fault, check, e.Key, kind, at)
+	return keyengine.RemoteDenial(e.Err, check, e.Key, kind, at)
 }
 
 // serviceDetails returns the serviceEventDetails of an event that is not an API call.

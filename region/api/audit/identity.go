@@ -11,7 +11,7 @@ import (
 
 // callerIdentity encodes the caller's CloudTrail userIdentity into the empty buffer buf.
 func callerIdentity(buf []byte, c *kmsapi.Call) []byte {
-	if caller := identity.Of(c); caller != nil {
+	if caller := identity.CallerOf(c); caller != nil {
 		invokedBy := ""
 		if c.ViaService != "" {
 			invokedBy = c.ViaService + ".amazonaws.com"
@@ -34,14 +34,14 @@ func callerIdentity(buf []byte, c *kmsapi.Call) []byte {
 func identityOf(buf []byte, caller *identity.Caller, invokedBy string) []byte {
 	o := object{buf}
 	o.beginUnnamed()
-	o.text("type", kindName(caller.Who.Kind))
-	o.text("principalId", caller.Who.UserID)
-	o.text("arn", caller.Who.ARN)
-	o.text("accountId", caller.Who.Account)
+	o.text("type", kindName(caller.Attrs.Kind))
+	o.text("principalId", caller.Attrs.UserID)
+	o.text("arn", caller.Attrs.ARN)
+	o.text("accountId", caller.Attrs.Account)
 	o.text("accessKeyId", caller.AccessKeyID)
-	o.text("userName", caller.Who.UserName)
+	o.text("userName", caller.Attrs.UserName)
 	if invokedBy == "" {
-		invokedBy = caller.Who.Service
+		invokedBy = caller.Attrs.Service
 	}
 	if caller.Temporary {
 		session(&o, caller)
@@ -73,18 +73,18 @@ func kindName(k policy.Kind) string {
 func session(o *object, caller *identity.Caller) {
 	o.begin("sessionContext")
 	o.begin("sessionIssuer")
-	if role := caller.Who.Role; role != "" {
-		id, _, _ := strings.Cut(caller.Who.UserID, ":")
+	if role := caller.Attrs.Role; role != "" {
+		id, _, _ := strings.Cut(caller.Attrs.UserID, ":")
 		o.text("type", "Role")
 		o.text("principalId", id)
 		o.text("arn", role)
-		o.text("accountId", caller.Who.Account)
+		o.text("accountId", caller.Attrs.Account)
 		o.text("userName", role[strings.LastIndexByte(role, '/')+1:])
 	}
 	o.end()
 	o.begin("attributes")
-	o.text("creationDate", time.UnixMilli(caller.Who.TokenIssued).UTC().Format(time.RFC3339))
-	mfa := caller.Who.MFA != nil && *caller.Who.MFA
+	o.text("creationDate", time.UnixMilli(caller.Attrs.TokenIssued).UTC().Format(time.RFC3339))
+	mfa := caller.Attrs.MFA != nil && *caller.Attrs.MFA
 	o.text("mfaAuthenticated", map[bool]string{true: "true", false: "false"}[mfa])
 	o.end()
 	o.text("sourceIdentity", caller.SourceIdentity)
@@ -95,8 +95,8 @@ func session(o *object, caller *identity.Caller) {
 // caller.
 func foreignIdentity(caller *identity.Caller, account string) []byte {
 	principal := account
-	if caller != nil && caller.Who.UserID != "" {
-		principal = caller.Who.UserID
+	if caller != nil && caller.Attrs.UserID != "" {
+		principal = caller.Attrs.UserID
 	}
 	var o object
 	o.beginUnnamed()

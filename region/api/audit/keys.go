@@ -48,7 +48,7 @@ func (r *recorder) namedKeyOf(c *Call) string {
 	if c.Operation.Name == "Decrypt" && deniedCiphertext(c) {
 		return r.ciphertextKeyOf(c)
 	}
-	if name := orElse(textIn(c.Output, "KeyId"), c.Call.Meant); strings.HasPrefix(name, "arn:") {
+	if name := orElse(textIn(c.Output, "KeyId"), c.Call.AliasTarget); strings.HasPrefix(name, "arn:") {
 		return name
 	}
 	if metadata := kmsapi.Member[*kmsapi.KeyMetadata](c.Output, "KeyMetadata"); metadata != nil {
@@ -67,7 +67,7 @@ func (r *recorder) namedKeyOf(c *Call) string {
 
 // deniedCiphertext reports whether the ciphertext's key denied a request. KeyId may name another key.
 func deniedCiphertext(c *Call) bool {
-	return denied(c.Fault) && strings.Contains(c.Fault.Message, "associated with this ciphertext")
+	return denied(c.Err) && strings.Contains(c.Err.Message, "associated with this ciphertext")
 }
 
 // ciphertextKeyOf returns the ARN of the key in the header of a request's ciphertext, or "".

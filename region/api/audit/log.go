@@ -122,9 +122,9 @@ func (n *queueItem) requestID() string {
 	return n.call.Call.RequestID
 }
 
-// Note queues an audit record for c. It never blocks: if the queue is full, the record is dropped
+// Record queues an audit record for c. It never blocks: if the queue is full, the record is dropped
 // and counted as lost.
-func (l *Log) Note(c Call) {
+func (l *Log) Record(c Call) {
 	l.enqueue(&queueItem{call: c, size: int64(2*len(c.Call.Raw.Body) + 1024)})
 }
 

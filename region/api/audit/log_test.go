@@ -50,7 +50,7 @@ func TestReaderSeesEachRecordOnce(t *testing.T) {
 	defer follower.Close()
 	var seen []*Record
 	for i := range calls {
-		l.Note(numbered(i))
+		l.Record(numbered(i))
 		if i%7 == 0 {
 			seen = append(seen, read(t, follower)...)
 		}
@@ -77,7 +77,7 @@ func TestReaderSeesEachRecordOnce(t *testing.T) {
 func TestRotationDeletesOldFiles(t *testing.T) {
 	l := open(t, func(c *Config) { c.MaxFile, c.MaxFiles = 2000, 3 })
 	for i := range 100 {
-		l.Note(numbered(i))
+		l.Record(numbered(i))
 	}
 	l.Close()
 	files, _ := fileNumbers(l.config.Dir)
@@ -111,10 +111,10 @@ func TestLossIsRecorded(t *testing.T) {
 			return newID()
 		}
 	})
-	l.Note(numbered(0))
+	l.Record(numbered(0))
 	<-reached // the writer has dequeued the first request
 	for i := range 10 {
-		l.Note(numbered(1 + i)) // the test would deadlock if Note blocked
+		l.Record(numbered(1 + i)) // the test would deadlock if Note blocked
 	}
 	if l.Lost() != 6 {
 		t.Errorf("%d lost, want 6: four have room", l.Lost())
@@ -142,7 +142,7 @@ func TestQueueMemoryIsBounded(t *testing.T) {
 	l := open(t, func(c *Config) { c.MaxQueued = 1 << 20 })
 	c := numbered(1)
 	c.Call.Raw.Body = make([]byte, 1<<20)
-	l.Note(c)
+	l.Record(c)
 	if l.Lost() != 1 {
 		t.Error("a body of more than the limit went into the queue")
 	}
@@ -156,14 +156,14 @@ func TestResumeAfterTornWrite(t *testing.T) {
 		t.Fatal(err)
 	}
 	l := open(t, func(c *Config) { c.Dir = dir })
-	l.Note(numbered(1))
+	l.Record(numbered(1))
 	l.Close()
 	r := NewReader(dir)
 	defer r.Close()
 	if records := read(t, r); len(records) != 1 || records[0].Event.RequestID != "1" {
 		t.Errorf("%d records", len(records))
 	}
-	l.Note(numbered(2)) // Note after Close must not panic
+	l.Record(numbered(2)) // Note after Close must not panic
 	if l.Lost() != 1 {
 		t.Error("a call after Close is not counted")
 	}
@@ -202,7 +202,7 @@ func FuzzReader(f *testing.F) {
 			if strings.Contains(record.Line, "\n") || !strings.Contains(string(b), record.Line+"\n") {
 				t.Errorf("no line of the file: %q", record.Line)
 			}
-			record.About("k")
+			record.Concerns("k")
 		}
 	})
 }
@@ -212,11 +212,11 @@ func FuzzReader(f *testing.F) {
 func TestEncodingPanicLosesOneRecord(t *testing.T) {
 	var output strings.Builder
 	l := open(t, func(c *Config) { c.Logger = slog.New(slog.NewTextHandler(&output, nil)) })
-	l.Note(numbered(1))
+	l.Record(numbered(1))
 	broken := numbered(2)
 	broken.Input = (*kmsapi.ListKeysRequest)(nil) // a typed nil pointer makes the encoder panic
-	l.Note(broken)
-	l.Note(numbered(3))
+	l.Record(broken)
+	l.Record(numbered(3))
 	l.Close()
 	r := NewReader(l.config.Dir)
 	defer r.Close()

@@ -43,7 +43,7 @@ func runAndKill(t *testing.T, dir string, records int) {
 		t.Fatal(err)
 	}
 	for i := range records {
-		l.Note(numbered(i))
+		l.Record(numbered(i))
 	}
 	l.Close()
 	if err := os.WriteFile(filepath.Join(dir, openMarker), marker, 0o600); err != nil {
@@ -169,7 +169,7 @@ func TestCheckAcceptsRandomPowerLosses(t *testing.T) {
 					t.Fatal(err)
 				}
 				for i := range r.IntN(20) {
-					l.Note(numbered(i))
+					l.Record(numbered(i))
 				}
 				l.Close()
 				after, _ := fileNumbers(dir)

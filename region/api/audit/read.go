@@ -51,8 +51,8 @@ type Record struct {
 	}
 }
 
-// About reports whether the record concerns the KMS key with the given ID or ARN.
-func (r *Record) About(key string) bool {
+// Concerns reports whether the record concerns the KMS key with the given ID or ARN.
+func (r *Record) Concerns(key string) bool {
 	is := func(arn string) bool { return arn == key || strings.HasSuffix(arn, ":key/"+key) }
 	for _, k := range r.Event.Resources {
 		if is(k.ARN) {
@@ -112,8 +112,8 @@ func omittedKeyID(line string) string {
 
 // A Reader reads the audit records in a directory, oldest first, and follows file rotation.
 type Reader struct {
-	// Wanted, if set, selects the lines to decode, which costs far more than searching their text.
-	Wanted func(line []byte) bool
+	// Filter, if set, selects the lines to decode, which costs far more than searching their text.
+	Filter func(line []byte) bool
 
 	dir    string
 	number uint64 // number of the current or most recently opened file
@@ -196,7 +196,7 @@ func (r *Reader) readToEOF(each func(*Record) error) error {
 		}
 		line := bytes.TrimSuffix(r.part, []byte("\n"))
 		r.part, r.long = r.part[:0], false
-		if r.Wanted != nil && !r.Wanted(line) {
+		if r.Filter != nil && !r.Filter(line) {
 			continue
 		}
 		if record, err := Parse(string(line)); err == nil {

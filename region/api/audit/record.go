@@ -40,7 +40,7 @@ type Call struct {
 	Call      *kmsapi.Call
 	Input     kmsapi.Input  // nil if the request could not be parsed
 	Output    any           // a kmsapi response struct, raw JSON from another node, or nil
-	Fault     *kmsapi.Error // nil on success
+	Err       *kmsapi.Error // nil on success
 	At        int64         // Region time in Unix milliseconds
 	Seq       uint64        // the last log record that the response reflects, or 0
 }
@@ -78,12 +78,12 @@ func (r *recorder) appendCall(b []byte, noted *Call) []byte {
 	keys := r.keysOf(&c)
 	entry := r.entryOf(&c, keys)
 	owners := ownersOf(keys, c.Call.Caller.Account)
-	if len(owners) == 0 || denied(c.Fault) {
+	if len(owners) == 0 || denied(c.Err) {
 		return entry.append(b, r, c.Call.Caller.Account)
 	}
 	entry.shared = r.config.NewID()
 	b = entry.append(b, r, c.Call.Caller.Account)
-	entry.identity = foreignIdentity(identity.Of(c.Call), c.Call.Caller.Account)
+	entry.identity = foreignIdentity(identity.CallerOf(c.Call), c.Call.Caller.Account)
 	for _, owner := range owners {
 		entry.id = r.config.NewID()
 		b = entry.append(b, r, owner)
@@ -155,7 +155,7 @@ func (r *recorder) entryOf(c *Call, keys []resource) *entry {
 		affected:  keys,
 		kind:      apiCall,
 		injected:  c.Call.Injected,
-		caller:    identity.Of(c.Call),
+		caller:    identity.CallerOf(c.Call),
 		seq:       c.Seq,
 	}
 	if c.Call.ViaService != "" { // an AWS service made the request for the caller
@@ -167,13 +167,13 @@ func (r *recorder) entryOf(c *Call, keys []resource) *entry {
 		e.parameters = r.parametersOf(c)
 		e.affected = r.resourcesOf(c, keys) // adds the alias that the request manages, if any
 	}
-	if denied(c.Fault) || keyNotFound(c, keys) {
+	if denied(c.Err) || keyNotFound(c, keys) {
 		e.omitParameters() // CloudTrail leaves requestParameters null after these two errors
 	}
-	e.hasRecipient = denied(c.Fault) && kmsapi.Member[*kmsapi.RecipientInfo](c.Input, "Recipient") != nil
+	e.hasRecipient = denied(c.Err) && kmsapi.Member[*kmsapi.RecipientInfo](c.Input, "Recipient") != nil
 
 	// GetKeyLastUsage returns the event ID of a key's last use, so that ID is derived instead of random.
-	countsAsKeyUse := c.Fault == nil && keyengine.TracksUse(c.Operation.Name) && len(keys) > 0
+	countsAsKeyUse := c.Err == nil && keyengine.TracksUse(c.Operation.Name) && len(keys) > 0
 	if countsAsKeyUse {
 		e.id = keyengine.UseEventID(keys[0].arn, c.Call.RequestID)
 	} else {
@@ -182,8 +182,8 @@ func (r *recorder) entryOf(c *Call, keys []resource) *entry {
 
 	e.additional = r.additionalOf(c)
 	switch {
-	case c.Fault != nil: // an API error
-		e.code, e.message = c.Fault.Code, r.messageOf(c)
+	case c.Err != nil: // an API error
+		e.code, e.message = c.Err.Code, r.messageOf(c)
 		e.denial = c.Call.Used.Denial
 	case c.Operation.Mutating():
 		e.elements = r.elementsOf(c, keys)
@@ -198,7 +198,7 @@ func (r *recorder) parametersOf(c *Call) []byte {
 	}
 	r.params = r.structure(r.params[:0], withDefaults(c.Input))
 	// CloudTrail shows the peer's public key. Only success proves that the blob is not a private key.
-	if in, ok := c.Input.(*kmsapi.DeriveSharedSecretRequest); ok && c.Call.Used.Key.ARN != "" && c.Fault == nil {
+	if in, ok := c.Input.(*kmsapi.DeriveSharedSecretRequest); ok && c.Call.Used.Key.ARN != "" && c.Err == nil {
 		o := object{r.params[:len(r.params)-1]} // reopen the object
 		o.text("publicKey", base64.StdEncoding.EncodeToString(in.PublicKey))
 		o.end()
@@ -209,7 +209,7 @@ func (r *recorder) parametersOf(c *Call) []byte {
 
 // keyNotFound reports whether a request failed because its KeyId names no key.
 func keyNotFound(c *Call, keys []resource) bool {
-	if c.Fault == nil || c.Fault.Code != kmsapi.NotFoundException {
+	if c.Err == nil || c.Err.Code != kmsapi.NotFoundException {
 		return false
 	}
 	return len(keys) == 0 && textIn(c.Input, "KeyId") != ""
@@ -256,7 +256,7 @@ func (r *recorder) elementsOf(c *Call, keys []resource) []byte {
 // messageOf returns the API error message, redacting any request values that the audit log must not
 // record.
 func (r *recorder) messageOf(c *Call) string {
-	message := clip(c.Fault.Message, maxMessage)
+	message := clip(c.Err.Message, maxMessage)
 	if c.Input == nil {
 		return message
 	}
@@ -325,7 +325,7 @@ func (e *entry) append(b []byte, r *recorder, recipient string) []byte {
 	if c := e.caller; c != nil && c.Temporary && len(c.Policies.Session)+len(c.RemoteCaller().Tags) > 0 {
 		o.boolean("sessionPolicy", len(c.Policies.Session) > 0)
 		o.boolean("sessionTags", len(c.RemoteCaller().Tags) > 0)
-		o.raw("principalTags", appendMap(nil, c.Who.Tags)) // the role's tags, overridden by the session's
+		o.raw("principalTags", appendMap(nil, c.Attrs.Tags)) // the role's tags, overridden by the session's
 	}
 	if e.hasRecipient { // policies can test its attestation document, which is not recorded
 		o.boolean("recipient", true)

@@ -68,7 +68,7 @@ func callOf(caller kmsapi.Identity) *kmsapi.Call {
 }
 
 func user() *identity.Caller {
-	return &identity.Caller{AccessKeyID: "AKIAEXAMPLE", Who: policy.Principal{
+	return &identity.Caller{AccessKeyID: "AKIAEXAMPLE", Attrs: policy.Principal{
 		Kind: policy.User, ARN: alice.ARN, Account: alice.Account, UserName: "Alice", UserID: "AIDAALICE",
 	}}
 }
@@ -76,7 +76,7 @@ func user() *identity.Caller {
 func session1() *identity.Caller {
 	return &identity.Caller{
 		AccessKeyID: "ASIAEXAMPLE", Temporary: true, SessionName: "s", SourceIdentity: "Alice",
-		Who: policy.Principal{
+		Attrs: policy.Principal{
 			Kind: policy.RoleSession, ARN: "arn:aws:sts::111122223333:assumed-role/Admin/s", Account: alice.Account,
 			Role: "arn:aws:iam::111122223333:role/ops/Admin", UserID: "AROAADMIN:s", TokenIssued: 1_700_000_000_000, MFA: new(true),
 		},
@@ -106,7 +106,7 @@ func TestRequestParameters(t *testing.T) {
 			`{"keyId":"k","bypassPolicyLockoutSafetyCheck":false,"description":""}`,
 		},
 	} {
-		line := testRecorder().appendCall(nil, &Call{Operation: operation(c.operation), Call: callOf(user()), Input: c.input, Fault: c.apiErr})
+		line := testRecorder().appendCall(nil, &Call{Operation: operation(c.operation), Call: callOf(user()), Input: c.input, Err: c.apiErr})
 		if !strings.Contains(string(line), `"requestParameters":`+c.want+",") {
 			t.Errorf("want requestParameters %s in %s", c.want, line)
 		}
@@ -127,7 +127,7 @@ func TestParametersOfEarlyRejections(t *testing.T) {
 	} {
 		line := testRecorder().appendCall(nil, &Call{
 			Operation: operation("DescribeKey"), Call: callOf(user()),
-			Input: &kmsapi.DescribeKeyRequest{KeyId: &c.key}, Fault: &kmsapi.Error{Code: c.code},
+			Input: &kmsapi.DescribeKeyRequest{KeyId: &c.key}, Err: &kmsapi.Error{Code: c.code},
 		})
 		var got struct {
 			RequestParameters map[string]string
@@ -144,7 +144,7 @@ func TestParametersOfEarlyRejections(t *testing.T) {
 			t.Errorf("%s: the parameters are in the wrong field: %s", c.code, line)
 		}
 		r, err := Parse(string(line))
-		if err != nil || !r.About(c.key) || r.Event.Parameters.KeyID != c.key {
+		if err != nil || !r.Concerns(c.key) || r.Event.Parameters.KeyID != c.key {
 			t.Errorf("%s: the record is not about its key: %+v, %v", c.code, r, err)
 		}
 	}
@@ -180,10 +180,10 @@ func TestRecords(t *testing.T) {
 		}},
 		{"a refusal", Call{
 			Operation: operation("DisableKey"), Call: callOf(user()), At: at, Input: &kmsapi.DisableKeyRequest{KeyId: new("nothing")},
-			Fault: kmsapi.Errorf(kmsapi.NotFoundException, "Invalid keyId 'nothing'"),
+			Err: kmsapi.Errorf(kmsapi.NotFoundException, "Invalid keyId 'nothing'"),
 		}},
 		{"a request that cannot be read", Call{
-			Operation: operation("DisableKey"), Call: callOf(user()), At: at, Fault: kmsapi.Errorf(kmsapi.SerializationException, "no JSON"),
+			Operation: operation("DisableKey"), Call: callOf(user()), At: at, Err: kmsapi.Errorf(kmsapi.SerializationException, "no JSON"),
 		}},
 		{"a key of another account is told in both", Call{
 			Operation: operation("Encrypt"), Call: callOf(user()), At: at,
@@ -193,7 +193,7 @@ func TestRecords(t *testing.T) {
 		{"a denial is told to the caller's account alone", Call{
 			Operation: operation("Encrypt"), Call: callOf(user()), At: at,
 			Input: &kmsapi.EncryptRequest{KeyId: new(other), Plaintext: []byte("secret")},
-			Fault: kmsapi.Errorf(kmsapi.AccessDeniedException, "no"),
+			Err:   kmsapi.Errorf(kmsapi.AccessDeniedException, "no"),
 		}},
 		{"re-encryption names both keys", Call{
 			Operation: operation("ReEncrypt"), Call: callOf(user()), At: at,
@@ -232,7 +232,7 @@ func TestLongTextsAreBounded(t *testing.T) {
 	call.UserAgent = long
 	c := Call{
 		Operation: operation("PutKeyPolicy"), Call: call, Input: &kmsapi.PutKeyPolicyRequest{Policy: &long},
-		Fault: kmsapi.Errorf(kmsapi.ValidationException, "%s", long),
+		Err: kmsapi.Errorf(kmsapi.ValidationException, "%s", long),
 	}
 	if b := testRecorder().appendCall(nil, &c); len(b) > maxLine || !json.Valid(b) {
 		t.Errorf("a record of %d bytes, JSON: %v", len(b), json.Valid(b))
@@ -263,7 +263,7 @@ func BenchmarkNote(b *testing.B) {
 	defer l.Close()
 	c := encryptCall()
 	for b.Loop() {
-		l.Note(c)
+		l.Record(c)
 	}
 }
 
@@ -323,7 +323,7 @@ func TestAdditionalEventData(t *testing.T) {
 		call := Call{Operation: operation(c.operation), Call: callOf(user())}
 		call.Call.Used = c.used
 		if c.code != "" {
-			call.Fault = &kmsapi.Error{Code: c.code}
+			call.Err = &kmsapi.Error{Code: c.code}
 		}
 		if got := testRecorder().additionalOf(&call); string(got) != c.want {
 			t.Errorf("%s %s: got %s, want %s", c.operation, c.code, got, c.want)

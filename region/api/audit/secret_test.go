@@ -72,11 +72,11 @@ func TestNoSecretIsRecorded(t *testing.T) {
 		call := &kmsapi.Call{Caller: alice, RequestID: "r", Raw: kmsapi.Raw{Body: body, Header: map[string][]string{"Authorization": {canary}}}}
 		calls := map[string]Call{
 			"answered":   {Operation: op, Call: call, Input: in},
-			"refused":    {Operation: op, Call: call, Input: in, Fault: kmsapi.Errorf(kmsapi.ValidationException, "not good")},
-			"unreadable": {Operation: op, Call: call, Fault: kmsapi.Errorf(kmsapi.SerializationException, "no JSON")},
+			"refused":    {Operation: op, Call: call, Input: in, Err: kmsapi.Errorf(kmsapi.ValidationException, "not good")},
+			"unreadable": {Operation: op, Call: call, Err: kmsapi.Errorf(kmsapi.SerializationException, "no JSON")},
 		}
 		if slices.Contains(slices.Collect(maps.Keys(jsonOf(t, in))), "GrantTokens") {
-			calls["refused for a token"] = Call{Operation: op, Call: call, Input: in, Fault: kmsapi.Errorf(kmsapi.InvalidGrantTokenException, "%s is no token", canary)}
+			calls["refused for a token"] = Call{Operation: op, Call: call, Input: in, Err: kmsapi.Errorf(kmsapi.InvalidGrantTokenException, "%s is no token", canary)}
 		}
 		if out != nil {
 			fill(reflect.ValueOf(out).Elem(), r.fields.recorded, false)
@@ -184,7 +184,7 @@ func TestRedactionReplacesEachSecretOnce(t *testing.T) {
 		t.Run(test.name, func(t *testing.T) {
 			call := &Call{
 				Input: &kmsapi.DescribeKeyRequest{GrantTokens: test.tokens},
-				Fault: kmsapi.Errorf(kmsapi.ValidationException, "%s", test.message),
+				Err:   kmsapi.Errorf(kmsapi.ValidationException, "%s", test.message),
 			}
 			if got := testRecorder().messageOf(call); got != test.want {
 				t.Errorf("the recorded message is %q, want %q", got, test.want)

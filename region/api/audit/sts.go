@@ -22,11 +22,11 @@ type STSCall struct {
 	AccessKeyID         string               // of the issued credentials; empty if none were issued
 	Expires             time.Time            // expiry of the issued credentials
 	Session             *identity.Caller     // principal of the new session
-	Fault               *kmsapi.Error        // nil on success
+	Err                 *kmsapi.Error        // nil on success
 	At                  int64                // Region time in Unix milliseconds
 }
 
-// RecordSTS queues an audit record for an STS request. Like [Log.Note], it never blocks.
+// RecordSTS queues an audit record for an STS request. Like [Log.Record], it never blocks.
 func (l *Log) RecordSTS(c STSCall) {
 	size := int64(2048)
 	if c.Role != nil {
@@ -43,16 +43,16 @@ func (r *recorder) appendSTS(b []byte, c *STSCall) []byte {
 		source: c.SourceIP, agent: clip(c.UserAgent, maxAgent),
 		requestID: c.RequestID, id: r.config.NewID(), readOnly: true, kind: apiCall, parameters: stsParameters(c),
 	}
-	account, owner := c.Caller.Who.Account, ""
+	account, owner := c.Caller.Attrs.Account, ""
 	if c.Role != nil {
 		if p, err := arn.ParsePrincipal(c.Role.RoleARN); err == nil {
 			owner = p.Account
 			e.affected = []resource{{p.Account, "AWS::IAM::Role", clip(c.Role.RoleARN, maxMessage)}}
 		}
 	}
-	if c.Fault != nil {
-		e.code, e.message = c.Fault.Code, clip(c.Fault.Message, maxMessage)
-		e.denial, e.caller = c.Fault.Denial, c.Caller
+	if c.Err != nil {
+		e.code, e.message = c.Err.Code, clip(c.Err.Message, maxMessage)
+		e.denial, e.caller = c.Err.Denial, c.Caller
 		return e.append(b, r, account)
 	}
 	e.elements = stsElements(c)
@@ -129,8 +129,8 @@ func stsElements(c *STSCall) []byte {
 	o.end()
 	if c.Role != nil && c.Session != nil {
 		o.begin("assumedRoleUser")
-		o.text("assumedRoleId", c.Session.Who.UserID)
-		o.text("arn", c.Session.Who.ARN)
+		o.text("assumedRoleId", c.Session.Attrs.UserID)
+		o.text("arn", c.Session.Attrs.ARN)
 		o.end()
 		o.text("sourceIdentity", c.Session.SourceIdentity)
 	}

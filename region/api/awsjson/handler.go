@@ -75,10 +75,10 @@ type Outcome struct {
 // unauthenticated ones, which could otherwise fill the disk.
 func (o *Outcome) AuditRejection(now func() int64) (c audit.Call, ok bool) {
 	op, known := kmsapi.Lookup(o.Operation)
-	if !known || o.Call.Recorded || o.Call.Forwarded || o.Call.Caller.Account == "" {
+	if !known || o.Call.Audited || o.Call.Forwarded || o.Call.Caller.Account == "" {
 		return c, false
 	}
-	return audit.Call{Operation: op, Call: o.Call, Input: o.Input, Output: o.Output, Fault: o.Err, At: now()}, true
+	return audit.Call{Operation: op, Call: o.Call, Input: o.Input, Output: o.Output, Err: o.Err, At: now()}, true
 }
 
 // A Handler serves KMS API requests. Create one with New.

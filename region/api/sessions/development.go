@@ -7,10 +7,10 @@ import (
 
 // Development describes whether the development access keys ("test" and 12-digit IDs) are accepted.
 type Development struct {
-	Work bool `json:"work"`
-	// Why explains why the keys are disabled, or why enabling them is risky. It is empty if they
+	Enabled bool `json:"work"`
+	// Reason explains why the keys are disabled, or why enabling them is risky. It is empty if they
 	// are enabled safely.
-	Why string `json:"why,omitempty"`
+	Reason string `json:"why,omitempty"`
 }
 
 // DevelopmentKeys decides whether a cluster accepts the development keys, given its active identity
@@ -29,25 +29,25 @@ func DevelopmentKeys(c *layout.Cluster, d *identity.Directory) Development {
 	switch {
 	case !permitted:
 		return Development{
-			Why: "the active identity file defines its own access keys or disables this one; set " +
+			Reason: "the active identity file defines its own access keys or disables this one; set " +
 				"`developmentKeys: true` in the file to enable it",
 		}
 	case exposed && !c.PublicCredentials:
 		return Development{
-			Why: "the cluster is reachable from other machines and this key's secret is public; " +
+			Reason: "the cluster is reachable from other machines and this key's secret is public; " +
 				"pass `--public-credentials` to enable it anyway",
 		}
 	case exposed:
 		return Development{
-			Work: true,
-			Why:  "the cluster is reachable from other machines and this key's secret is public",
+			Enabled: true,
+			Reason:  "the cluster is reachable from other machines and this key's secret is public",
 		}
 	case !permittedWithoutExemption:
 		return Development{
-			Work: true,
-			Why: "the active identity file defines its own access keys, because the cluster was created by a " +
+			Enabled: true,
+			Reason: "the active identity file defines its own access keys, because the cluster was created by a " +
 				"release that allowed both; set `developmentKeys: false` in the file to disable it",
 		}
 	}
-	return Development{Work: true}
+	return Development{Enabled: true}
 }

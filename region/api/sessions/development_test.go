@@ -16,17 +16,17 @@ func TestDevelopmentKeys(t *testing.T) {
 		public       bool
 		want         Development
 	}{
-		{"", "", false, Development{Work: true}},
-		{"127.8.9.1", "", false, Development{Work: true}},
-		{"localhost", "accounts: []\n", false, Development{Work: true}},
+		{"", "", false, Development{Enabled: true}},
+		{"127.8.9.1", "", false, Development{Enabled: true}},
+		{"localhost", "accounts: []\n", false, Development{Enabled: true}},
 		{"0.0.0.0", "", false, Development{}},
 		{"::", "", false, Development{}},
 		{"192.0.2.7", "", false, Development{}},
 		{"kms.team.example", "developmentKeys: true\n", false, Development{}},
-		{"0.0.0.0", "", true, Development{Work: true}},
+		{"0.0.0.0", "", true, Development{Enabled: true}},
 		{"", named, false, Development{}},
 		{"0.0.0.0", named, true, Development{}},
-		{"", "developmentKeys: true\n" + named, false, Development{Work: true}},
+		{"", "developmentKeys: true\n" + named, false, Development{Enabled: true}},
 		{"", "developmentKeys: false\n", false, Development{}},
 	} {
 		c := &layout.Cluster{Authority: []byte("a"), Host: "127.0.0.1", Listen: tt.listen, PublicCredentials: tt.public}
@@ -38,7 +38,7 @@ func TestDevelopmentKeys(t *testing.T) {
 			}
 		}
 		got := DevelopmentKeys(c, d)
-		if explained := got.Why != ""; got.Work != tt.want.Work || explained != (!got.Work || tt.public) {
+		if explained := got.Reason != ""; got.Enabled != tt.want.Enabled || explained != (!got.Enabled || tt.public) {
 			t.Errorf("listening on %q, asked for %v, with %q: %+v", tt.listen, tt.public, tt.file, got)
 		}
 	}
@@ -56,12 +56,12 @@ func TestLegacyClusterKeepsDevelopmentKeys(t *testing.T) {
 				t.Fatal(err)
 			}
 			got := DevelopmentKeys(c, d)
-			if got.Work != work {
-				t.Errorf("file %q: development keys work = %v, want %v", text, got.Work, work)
+			if got.Enabled != work {
+				t.Errorf("file %q: development keys work = %v, want %v", text, got.Enabled, work)
 			}
 			enabledByFile := text[:15] == "developmentKeys" && work
-			if (got.Why == "") != enabledByFile {
-				t.Errorf("file %q: reason = %q, want it empty: %t", text, got.Why, enabledByFile)
+			if (got.Reason == "") != enabledByFile {
+				t.Errorf("file %q: reason = %q, want it empty: %t", text, got.Reason, enabledByFile)
 			}
 		}
 	}

@@ -159,13 +159,13 @@ func (k *Store) saveLastValid(text []byte) error {
 // activate makes next the current identity snapshot.
 func (k *Store) activate(next *snapshot) {
 	dev := DevelopmentKeys(k.config.Cluster, next.directory)
-	next.development = dev.Work
-	if dev.Work && dev.Why != "" && !k.config.NoKeyWarning {
-		k.config.Logger.Warn("the access key " + sigv4.DevelopmentAccessKeyID + " works, although " + dev.Why)
+	next.development = dev.Enabled
+	if dev.Enabled && dev.Reason != "" && !k.config.NoKeyWarning {
+		k.config.Logger.Warn("the access key " + sigv4.DevelopmentAccessKeyID + " works, although " + dev.Reason)
 	}
-	if !dev.Work { // anyone who could reach the endpoint was able to create a mirrored key
+	if !dev.Enabled { // anyone who could reach the endpoint was able to create a mirrored key
 		maps.DeleteFunc(next.keys, func(_ string, c identity.Credential) bool {
-			return next.directory.Mirrored(c.Caller.Who.Account)
+			return next.directory.Mirrored(c.Caller.Attrs.Account)
 		})
 	}
 	k.current.Store(next)

@@ -157,7 +157,7 @@ func (h *Handler) execute(r *http.Request, body []byte, outcome *Outcome) (out r
 	outcome.Operation = truncate(p.text("Action"))
 	switch outcome.Operation {
 	case "GetCallerIdentity":
-		out = &getCallerIdentity{UserID: caller.Who.UserID, Account: caller.Who.Account, ARN: caller.Who.ARN}
+		out = &getCallerIdentity{UserID: caller.Attrs.UserID, Account: caller.Attrs.Account, ARN: caller.Attrs.ARN}
 	case "AssumeRole":
 		out, apiErr = h.assumeRole(caller, p, outcome)
 	case webIdentityAction:
@@ -218,8 +218,8 @@ func (h *Handler) assumeRole(caller *identity.Caller, p *parameters, outcome *Ou
 
 	out := &assumeRole{Credentials: revealCredentials(issued), SourceIdentity: session.SourceID}
 	out.tokenSize = sizeOf(issued)
-	out.AssumedRoleUser.ARN = issued.Caller.Who.ARN
-	out.AssumedRoleUser.ID = issued.Caller.Who.UserID
+	out.AssumedRoleUser.ARN = issued.Caller.Attrs.ARN
+	out.AssumedRoleUser.ID = issued.Caller.Attrs.UserID
 	out.PackedPolicySize = packedPolicySize(session, issued)
 	return out, nil
 }
@@ -259,7 +259,7 @@ func (h *Handler) getSessionToken(caller *identity.Caller, p *parameters, outcom
 	if apiErr != nil {
 		return nil, apiErr
 	}
-	session := &identity.Session{Account: caller.Who.Account, Issuer: caller.AccessKeyID}
+	session := &identity.Session{Account: caller.Attrs.Account, Issuer: caller.AccessKeyID}
 	issued, apiErr := h.issue(session, h.config.Now(), options)
 	if apiErr != nil {
 		return nil, apiErr
@@ -302,7 +302,7 @@ func (h *Handler) getFederationToken(caller *identity.Caller, p *parameters, out
 		PackedPolicySize: packedPolicySize(session, issued),
 		tokenSize:        sizeOf(issued),
 	}
-	out.FederatedUser.ARN, out.FederatedUser.ID = issued.Caller.Who.ARN, issued.Caller.Who.UserID
+	out.FederatedUser.ARN, out.FederatedUser.ID = issued.Caller.Attrs.ARN, issued.Caller.Attrs.UserID
 	return out, nil
 }
 

@@ -53,7 +53,7 @@ func (h *Handler) assumeRoleWithWebIdentity(p *parameters, outcome *Outcome) (re
 	}
 	in.SessionName = cmp.Or(in.SessionName, token.SessionName)
 	caller := token.Caller(h.config.Partition, in.RoleARN)
-	if caller.Who.Account != "" { // an audit record needs an account
+	if caller.Attrs.Account != "" { // an audit record needs an account
 		outcome.Caller = caller
 		outcome.Role = &in
 		outcome.Seconds = in.Seconds
@@ -76,8 +76,8 @@ func (h *Handler) assumeRoleWithWebIdentity(p *parameters, outcome *Outcome) (re
 	return &assumeRoleWithWebIdentity{
 		Subject:         token.Subject,
 		Audience:        token.Audience,
-		Provider:        caller.Who.Provider,
-		AssumedRoleUser: assumedRoleUser{ARN: issued.Caller.Who.ARN, ID: issued.Caller.Who.UserID},
+		Provider:        caller.Attrs.Provider,
+		AssumedRoleUser: assumedRoleUser{ARN: issued.Caller.Attrs.ARN, ID: issued.Caller.Attrs.UserID},
 		Credentials:     revealCredentials(issued),
 		tokenSize:       sizeOf(issued),
 	}, nil

@@ -40,8 +40,8 @@ type Options struct {
 	Certificate *tls.Certificate
 	// Roots are the trusted CAs for hosts whose Route specifies none. Nil means the system roots.
 	Roots *x509.CertPool
-	// Within sets the deadline for a proxy request. If nil, the deadline is [Timeout] from now.
-	Within func(context.Context) (context.Context, context.CancelFunc)
+	// WithTimeout sets the deadline for a proxy request. If nil, the deadline is [Timeout] from now.
+	WithTimeout func(context.Context) (context.Context, context.CancelFunc)
 	// Dial opens connections. If nil, a net.Dialer is used.
 	Dial func(ctx context.Context, network, address string) (net.Conn, error)
 }
@@ -66,8 +66,8 @@ func New(store keymanager.Settings, o Options) *Client {
 	if o.Dial == nil {
 		o.Dial = new(net.Dialer).DialContext
 	}
-	if o.Within == nil { // it sets the deadline of each request
-		o.Within = func(ctx context.Context) (context.Context, context.CancelFunc) {
+	if o.WithTimeout == nil { // it sets the deadline of each request
+		o.WithTimeout = func(ctx context.Context) (context.Context, context.CancelFunc) {
 			return context.WithTimeout(ctx, Timeout)
 		}
 	}
@@ -214,7 +214,7 @@ func metadataOf(use keymanager.Use) Metadata {
 
 // call sends a request to the proxy and decodes the response, within the XKS timeout.
 func (c *Client) call(ctx context.Context, path string, request, response any) error {
-	ctx, cancel := c.options.Within(ctx)
+	ctx, cancel := c.options.WithTimeout(ctx)
 	defer cancel()
 	queued := false
 	if c.timedOut.Load() {
@@ -283,7 +283,7 @@ func (c *Client) exchange(ctx context.Context, path string, request, response an
 // proxy's host name, can override the address and the trusted CAs, so that the proxy can run on this machine.
 func (c *Client) dial(ctx context.Context, network, _ string) (net.Conn, error) {
 	// Apply the request timeout again, because net/http continues a dial after the request is canceled.
-	ctx, cancel := c.options.Within(ctx)
+	ctx, cancel := c.options.WithTimeout(ctx)
 	defer cancel()
 
 	host := strings.TrimPrefix(c.store.Endpoint, "https://")

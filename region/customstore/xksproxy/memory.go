@@ -41,7 +41,7 @@ func NewMemory() *Memory {
 
 // Options returns the client options needed to reach the in-memory proxies.
 func (m *Memory) Options() xks.Options {
-	return xks.Options{Roots: m.roots, Dial: m.dial, Within: m.withTimeout}
+	return xks.Options{Roots: m.roots, Dial: m.dial, WithTimeout: m.withTimeout}
 }
 
 // Change updates the settings of the proxy for host, starting the proxy if needed.

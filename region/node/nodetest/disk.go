@@ -126,7 +126,7 @@ func (m *Machine) commit(do func() error) error {
 	return nil
 }
 
-func (m *Machine) raftFile() string { return filepath.Join(m.Folder.Raft(), "raft.db") }
+func (m *Machine) raftFile() string { return filepath.Join(m.Dir.Raft(), "raft.db") }
 
 const sectorSize = 512
 
@@ -155,17 +155,17 @@ func (s *Machines) Damage(name, part string, r *rand.Rand) (string, error) {
 	m := s.Of(name)
 	switch part {
 	case "key-ring":
-		ring := m.Folder.Ring()
+		ring := m.Dir.Ring()
 		return damageFile([]string{ring.Root, ring.Keystore}, r)
 	case "state":
 		return damageState(m.disk, r)
 	case "snapshot":
-		files, err := fs.Glob(os.DirFS(m.Folder.Raft()), "snapshots/*/*")
+		files, err := fs.Glob(os.DirFS(m.Dir.Raft()), "snapshots/*/*")
 		if err != nil {
 			return "", err
 		}
 		for i, file := range files {
-			files[i] = filepath.Join(m.Folder.Raft(), file)
+			files[i] = filepath.Join(m.Dir.Raft(), file)
 		}
 		if len(files) > 0 {
 			return damageFile(files, r)

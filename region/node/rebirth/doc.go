@@ -1,7 +1,7 @@
 // Package rebirth implements disaster recovery for a Region, from the nodes that survived a loss of
 // quorum or from a backup.
 //
-// [Extract] reads a snapshot from a stopped node; a backup is already a snapshot. [Begin] replays
+// [Extract] reads a snapshot from a stopped node; a backup is already a snapshot. [Prepare] replays
 // the snapshot's event log into a new state, and [Install] writes that state into each node's new
 // directory.
 //

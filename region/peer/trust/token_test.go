@@ -75,7 +75,7 @@ func TestGrantIsBoundToOneNode(t *testing.T) {
 		t.Fatal(err)
 	}
 	dir := layout.Dir(t.TempDir())
-	if err := os.WriteFile(dir.Joined(), granted, 0o600); err != nil {
+	if err := os.WriteFile(dir.JoinedCert(), granted, 0o600); err != nil {
 		t.Fatal(err)
 	}
 	remote, err := Load(dir, &layout.Cluster{Authority: ours.root}, second)

@@ -119,7 +119,7 @@ func Load(dir layout.Dir, c *layout.Cluster, self Name) (*Identity, error) {
 	if len(c.Authority) == 0 {
 		return nil, ErrNoAuthority
 	}
-	if text, err := os.ReadFile(dir.Joined()); !errors.Is(err, fs.ErrNotExist) {
+	if text, err := os.ReadFile(dir.JoinedCert()); !errors.Is(err, fs.ErrNotExist) {
 		if err != nil {
 			return nil, err
 		}

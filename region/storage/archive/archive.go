@@ -142,8 +142,8 @@ func (a *Archive) findSegments(
 	return files, nil
 }
 
-// Past returns a statedb.ArchiveReader for this archive that works until ctx is done.
-func (a *Archive) Past(ctx context.Context) statedb.ArchiveReader {
+// Reader returns a statedb.ArchiveReader for this archive that works until ctx is done.
+func (a *Archive) Reader(ctx context.Context) statedb.ArchiveReader {
 	return func(archived statedb.Archived, from uint64) iter.Seq2[statedb.Stored, error] {
 		return func(yield func(statedb.Stored, error) bool) {
 			if err := a.walk(ctx, archived, from, yield); err != nil && !errors.Is(err, errStopIteration) {

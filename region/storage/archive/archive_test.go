@@ -66,7 +66,7 @@ func (r region) archiveOldest(a *Archive) {
 
 // countHistory reads the full history starting at record from and returns the number of records.
 func (r region) countHistory(a *Archive, from uint64) (n int, err error) {
-	for e, err := range r.History(a.Past(r.t.Context()), from) {
+	for e, err := range r.History(a.Reader(r.t.Context()), from) {
 		if err != nil {
 			return n, err
 		}

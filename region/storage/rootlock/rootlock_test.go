@@ -192,10 +192,10 @@ func TestUnseal(t *testing.T) {
 			t.Fatal(s)
 		}
 	}
-	if err := unsealer.Give(t.Context(), Secrets{Passphrase: "something else"}); err == nil || !strings.Contains(err.Error(), "incorrect passphrase") {
+	if err := unsealer.Send(t.Context(), Secrets{Passphrase: "something else"}); err == nil || !strings.Contains(err.Error(), "incorrect passphrase") {
 		t.Errorf("a wrong passphrase: %v", err)
 	}
-	if err := unsealer.Give(t.Context(), Secrets{Passphrase: phrase}); err != nil {
+	if err := unsealer.Send(t.Context(), Secrets{Passphrase: phrase}); err != nil {
 		t.Error(err)
 	}
 	if err := <-opened; err != nil {

@@ -37,7 +37,7 @@ const (
 )
 
 // Await unseals a node that could not decrypt its root key at startup, with the error reason. It blocks until
-// it can recover the key that wraps the root key, either with a passphrase or PIN that [Unsealer.Give] writes
+// it can recover the key that wraps the root key, either with a passphrase or PIN that [Unsealer.Send] writes
 // to a named pipe, or because the external KMS is reachable again. note is the key provider's metadata, stored
 // with the root key.
 //
@@ -118,8 +118,8 @@ func (d Unsealer) Status() (s Sealed, sealed bool) {
 	return s, err == nil && json.Unmarshal(text, &s) == nil
 }
 
-// Give sends secrets to a sealed node and waits until the node accepts or rejects them.
-func (d Unsealer) Give(ctx context.Context, s Secrets) error {
+// Send sends secrets to a sealed node and waits until the node accepts or rejects them.
+func (d Unsealer) Send(ctx context.Context, s Secrets) error {
 	before, sealed := d.Status()
 	if !sealed {
 		return nil

@@ -118,7 +118,7 @@ func (b *batch) truncateArchived(d Domain, last *eventlog.Link) error {
 		if err != nil {
 			return fmt.Errorf("record 1: %w", err)
 		}
-		archived.Born = record.At
+		archived.CreatedAt = record.At
 	}
 	archived.Seq, archived.Chain = last.Seq, last.Chain
 	b.meta.Archived = archived

@@ -34,9 +34,9 @@ type Meta struct {
 
 // Archived describes the prefix of the event log that was archived and truncated.
 type Archived struct {
-	Seq   uint64   `cbor:"1,keyasint"` // last archived record, or 0 if there is none
-	Chain [32]byte `cbor:"2,keyasint"` // hash chain value after the last archived record
-	Born  int64    `cbor:"3,keyasint"` // Region time of record 1, in Unix milliseconds
+	Seq       uint64   `cbor:"1,keyasint"` // last archived record, or 0 if there is none
+	Chain     [32]byte `cbor:"2,keyasint"` // hash chain value after the last archived record
+	CreatedAt int64    `cbor:"3,keyasint"` // Region time of record 1, in Unix milliseconds
 }
 
 // start returns the sequence number and hash chain value that precede the oldest retained record.

@@ -173,11 +173,11 @@ func (s *pebbleStore) Event(seq uint64) (Stored, bool) {
 	return reader{g.db, s.fail}.event(seq)
 }
 
-// Born returns the Region time of the first log record in Unix milliseconds, or 0 if the log is
+// CreatedAt returns the Region time of the first log record in Unix milliseconds, or 0 if the log is
 // empty.
-func (s *pebbleStore) Born() int64 {
+func (s *pebbleStore) CreatedAt() int64 {
 	if archived := s.Meta().Archived; archived.Seq > 0 {
-		return archived.Born
+		return archived.CreatedAt
 	}
 	e, ok := s.Event(1)
 	if !ok {

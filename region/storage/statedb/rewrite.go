@@ -24,14 +24,14 @@ type RewriteOptions struct {
 	Seq    uint64
 	At     int64
 	Domain Domain
-	// Past reads archived records, or is nil if there is no archive. A point-in-time restore needs
+	// Archive reads archived records, or is nil if there is no archive. A point-in-time restore needs
 	// it once records have been archived.
-	Past ArchiveReader
-	// Opens reports whether the key ring still holds the given wrapping key (a leaf of the key
+	Archive ArchiveReader
+	// HasLeaf reports whether the key ring still holds the given wrapping key (a leaf of the key
 	// hierarchy). If it is nil, all leaves are assumed to exist.
-	Opens func(leaf uint64) bool
-	// Look, if set, is called with the rebuilt state before the new snapshot is written.
-	Look func(rows.Reader)
+	HasLeaf func(leaf uint64) bool
+	// Inspect, if set, is called with the rebuilt state before the new snapshot is written.
+	Inspect func(rows.Reader)
 	// Check, if set, is called often, from several goroutines, and before each write to the disk.
 	// Its first error ends the rewrite.
 	Check func() error
@@ -132,8 +132,8 @@ func (w *rewriter) run(in io.Reader, scratch string, out io.Writer) (err error) 
 		return err
 	}
 
-	if o := w.options; o.Look != nil { // lets the caller inspect the rebuilt state
-		o.Look(reader{w.new, panicOnRead})
+	if o := w.options; o.Inspect != nil { // lets the caller inspect the rebuilt state
+		o.Inspect(reader{w.new, panicOnRead})
 	}
 	return w.stream(out)
 }
@@ -186,7 +186,7 @@ func (w *rewriter) copyRows() error {
 func (w *rewriter) replay() error {
 	o := w.options
 	const firstSeq = 1
-	input, archive := reader{w.old, panicOnRead}, o.Past
+	input, archive := reader{w.old, panicOnRead}, o.Archive
 	for e, err := range input.history(w.From, archive, firstSeq) { // archived records first, then retained ones
 		if err != nil {
 			return fmt.Errorf("replaying to the restore point requires the complete event log: %w", err)
@@ -242,12 +242,12 @@ func (w *rewriter) copySecrets() error {
 			continue
 		}
 		value, ok := from.Get(secretKey(id))
-		if ok && w.options.Opens != nil {
+		if ok && w.options.HasLeaf != nil {
 			leaf, err := leafOf(value)
 			if err != nil {
 				return err
 			}
-			ok = w.options.Opens(leaf)
+			ok = w.options.HasLeaf(leaf)
 		}
 		if !ok {
 			w.Lost = append(w.Lost, id)

@@ -119,8 +119,8 @@ func TestArchiveTruncation(t *testing.T) {
 	if !r.OK() {
 		t.Errorf("with the archive, Verify found problems: %q", r.Problems)
 	}
-	if r.Unread != nil {
-		t.Errorf("with the archive, Unread = %v, want nil", r.Unread)
+	if r.ArchiveErr != nil {
+		t.Errorf("with the archive, Unread = %v, want nil", r.ArchiveErr)
 	}
 	if r.Digest != r.Stored {
 		t.Errorf("with the archive, the computed digest = %v, want %v", r.Digest, r.Stored)
@@ -132,8 +132,8 @@ func TestArchiveTruncation(t *testing.T) {
 	if !r.OK() {
 		t.Errorf("without the archive, Verify found problems: %q", r.Problems)
 	}
-	if !errors.Is(r.Unread, fs.ErrNotExist) {
-		t.Errorf("without the archive, Unread = %v, want ErrNotExist", r.Unread)
+	if !errors.Is(r.ArchiveErr, fs.ErrNotExist) {
+		t.Errorf("without the archive, Unread = %v, want ErrNotExist", r.ArchiveErr)
 	}
 	if r.Digest != r.Stored {
 		t.Errorf("without the archive, the computed digest = %v, want %v", r.Digest, r.Stored)
@@ -207,14 +207,14 @@ func TestRewriteTruncatedLog(t *testing.T) {
 	if _, _, err := rewrite(t, snap, RewriteOptions{Seq: 7}); !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("to record 7 without the archive: %v", err)
 	}
-	done, out, err = rewrite(t, snap, RewriteOptions{Seq: 7, Past: a.past})
+	done, out, err = rewrite(t, snap, RewriteOptions{Seq: 7, Archive: a.past})
 	if err != nil || done.Meta.Seq != 7 || done.Meta.Archived.Seq != 0 {
 		t.Fatalf("to record 7: %+v, %v", done.Meta, err)
 	}
 	if _, r := restoreAndVerify(t, out, done.Meta); !r.ChainOK {
 		t.Errorf("verified: %q", r.Problems)
 	}
-	done, out, err = rewrite(t, snap, RewriteOptions{ClusterID: "another", Seq: s.Meta().Seq, Past: a.past})
+	done, out, err = rewrite(t, snap, RewriteOptions{ClusterID: "another", Seq: s.Meta().Seq, Archive: a.past})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -79,7 +79,7 @@ type Store interface {
 	ReadableSeq() uint64
 	Stats() Stats
 
-	Born() int64
+	CreatedAt() int64
 	Event(seq uint64) (Stored, bool)
 	Events(from uint64) iter.Seq[Stored]
 	History(past ArchiveReader, from uint64) iter.Seq2[Stored, error]

@@ -68,9 +68,9 @@ func history(seed randSeed, n int) []eventlog.Entry {
 		case 3:
 			secret := secretNames[r.IntN(len(secretNames))]
 			if demanded[secret] {
-				e.Data = logtest.Entry(term, int64(i), []eventlog.Event{logtest.Event(logtest.Forget, secret)})
+				e.Data = logtest.Entry(term, int64(i), []eventlog.Event{logtest.Event(logtest.DeleteSecret, secret)})
 			} else {
-				e.Data = logtest.Entry(term, int64(i), []eventlog.Event{logtest.Event(logtest.Demand, secret)},
+				e.Data = logtest.Entry(term, int64(i), []eventlog.Event{logtest.Event(logtest.RequireSecret, secret)},
 					eventlog.Secret{ID: logtest.SecretID(secret), Leaf: uint64(i), Wrapped: []byte("wrapped " + secret)})
 			}
 			demanded[secret] = !demanded[secret]
@@ -330,7 +330,7 @@ func TestOnApplyOrdering(t *testing.T) {
 	s.Apply([]eventlog.Entry{{Index: 1, Term: 1}})
 	s.Apply([]eventlog.Entry{
 		{Index: 2, Term: 1, Data: logtest.Entry(1, 7, []eventlog.Event{logtest.Event(logtest.Add, "a")})},
-		{Index: 3, Term: 1, Data: logtest.Entry(1, 8, []eventlog.Event{logtest.Event(logtest.Demand, "b")}, eventlog.Secret{ID: logtest.SecretID("b")})},
+		{Index: 3, Term: 1, Data: logtest.Entry(1, 8, []eventlog.Event{logtest.Event(logtest.RequireSecret, "b")}, eventlog.Secret{ID: logtest.SecretID("b")})},
 	})
 	var got strings.Builder
 	for _, ch := range seen {

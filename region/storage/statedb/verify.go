@@ -29,10 +29,10 @@ type Report struct {
 	Digest  Digest // digest of the state obtained by replaying the event log
 	Stored  Digest // digest recomputed from the rows on disk
 	ChainOK bool   // the hash chain is intact from the first record to the last
-	// Unread, if not nil, is the reason why archived records could not be read. The state was then
+	// ArchiveErr, if not nil, is the reason why archived records could not be read. The state was then
 	// not compared with a replay of the log.
-	Unread   error
-	Problems []string
+	ArchiveErr error
+	Problems   []string
 	// Findings has the facts of each of Problems, for Meridian's own commands.
 	Findings []diagnosis.Problem
 }
@@ -292,7 +292,7 @@ func (v *verifier) replay(into *pebble.DB) bool {
 	last, state := Stored{Chain: v.Meta.start().Chain}, Meta{}
 	for e, err := range v.stored.history(v.Meta, v.archive, 1) {
 		if err != nil {
-			v.Unread = err
+			v.ArchiveErr = err
 			if !errors.Is(err, fs.ErrNotExist) {
 				v.problem("archive: %v", err)
 			}
@@ -391,7 +391,7 @@ func (v *verifier) compare() {
 	if v.Stored != v.Meta.Digest {
 		v.problem("rows have digest %s, but the metadata has %s", v.Stored, v.Meta.Digest)
 	}
-	if v.Unread != nil {
+	if v.ArchiveErr != nil {
 		v.Digest = v.Stored
 		return
 	}

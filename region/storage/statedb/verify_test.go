@@ -88,7 +88,7 @@ func TestVerify(t *testing.T) {
 			{logtest.Event(logtest.Add, "a")},
 			{logtest.Event(logtest.Add, "b"), logtest.Event(logtest.Add, "a")},
 			{logtest.Event(logtest.Drop, "a")},
-			{logtest.Event(logtest.Demand, "s")},
+			{logtest.Event(logtest.RequireSecret, "s")},
 			{logtest.Event(logtest.Add, "c")},
 		} {
 			s.Apply([]eventlog.Entry{{
@@ -138,7 +138,7 @@ func TestVerify(t *testing.T) {
 
 func secretsOf(events []eventlog.Event) (list []eventlog.Secret) {
 	for _, e := range events {
-		if e.Type == logtest.Demand {
+		if e.Type == logtest.RequireSecret {
 			list = append(list, eventlog.Secret{ID: logtest.SecretID("s"), Leaf: 1, Wrapped: []byte("w")})
 		}
 	}

@@ -11,10 +11,10 @@ import (
 	"github.com/meridian-kms/meridian/region/storage/statedb"
 )
 
-// The errors of [Inspect] for files that lack the node's watermark. ErrOtherRun wraps ErrPutBack.
+// The errors of [Inspect] for files that lack the node's watermark. ErrOtherRun wraps ErrRolledBack.
 var (
-	ErrPutBack  = errors.New("a copy of its files was put back, which can lack acknowledged writes")
-	ErrOtherRun = fmt.Errorf("its event log is not the one that it last ran with: %w", ErrPutBack)
+	ErrRolledBack = errors.New("a copy of its files was put back, which can lack acknowledged writes")
+	ErrOtherRun   = fmt.Errorf("its event log is not the one that it last ran with: %w", ErrRolledBack)
 )
 
 // Inspect is like raftlog.Inspect, and also checks that the files have own, the node's watermark. cfg.StateMachine must
@@ -41,7 +41,7 @@ func Inspect(cfg raftlog.Config, own Mark, domain statedb.Domain) error {
 		return r.err
 	}
 	if r.at != own {
-		return fmt.Errorf("the node had applied entry %d, which its Raft log lacks: %w", own.Index, ErrPutBack)
+		return fmt.Errorf("the node had applied entry %d, which its Raft log lacks: %w", own.Index, ErrRolledBack)
 	}
 	return nil
 }

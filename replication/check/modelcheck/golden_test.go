@@ -234,11 +234,11 @@ func TestScenarioTakesOnlyStepsThatItCanForce(t *testing.T) {
 
 func TestSuite(t *testing.T) {
 	var out strings.Builder
-	for _, c := range Suite(1, 2, true) {
+	for _, c := range Suite(SuiteOptions{Calls: 1, Members: 2, Replicate: true}) {
 		fmt.Fprintf(&out, "%v after %v in %d Regions, expiry %t\n", c.Calls, c.Setup[2:], len(c.Regions), c.Expiry)
 	}
 	for _, replicate := range []bool{false, true} {
-		pairs, setups := Suite(2, 2, replicate), 0
+		pairs, setups := Suite(SuiteOptions{Calls: 2, Members: 2, Replicate: replicate}), 0
 		for _, c := range pairs {
 			setups += len(c.Setup) - 2
 		}

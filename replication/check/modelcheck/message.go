@@ -14,11 +14,11 @@ import (
 type message struct {
 	id, from, to int
 	request      relay.Message
-	response     *relay.Answer // if not nil, the message is this response to request
+	response     *relay.Response // if not nil, the message is this response to request
 }
 
 // message interns a request or, if response is not nil, that response to it.
-func (m *model) message(request relay.Message, response *relay.Answer) *message {
+func (m *model) message(request relay.Message, response *relay.Response) *message {
 	request.ID, request.Timeout = 0, 0
 	body := canonical.Marshal(request.Body)
 	id := fmt.Sprintf("%s %s %d %t %T %s",
@@ -44,7 +44,7 @@ func (m *message) String() string {
 	}
 	switch body := m.request.Body.(type) {
 	case *family.ReceiveRecord:
-		return fmt.Sprintf("key record %v with %d key material(s)", body.Record.Version, len(body.Carried))
+		return fmt.Sprintf("key record %v with %d key material(s)", body.Record.Version, len(body.Materials))
 	case *family.ReceiveStatus:
 		return fmt.Sprintf("status %d (%v)", body.Status.SV, body.Status.State)
 	}
@@ -107,7 +107,7 @@ func (r *region) drainRelay(peer int, events []relay.Event) (all []*message) {
 					all = append(all, r.model.request(*m))
 				}
 				// The response brings the link up, which the announcement of a forced promotion waits for.
-				events = append(events, &relay.Answer{
+				events = append(events, &relay.Response{
 					From: peerName, ID: m.ID, Life: state.Life(peerName), Probe: relay.Probe{Level: r.view.Level()},
 				})
 			case relay.Compare: // outbox models anti-entropy
@@ -115,7 +115,7 @@ func (r *region) drainRelay(peer int, events []relay.Event) (all []*message) {
 				all = append(all, r.model.request(*m))
 			default: // an update
 				all = append(all, r.model.updateVariants(*m)...)
-				ack := &relay.Answer{
+				ack := &relay.Response{
 					From: peerName, ID: m.ID, Life: state.Life(peerName), Version: r.key.Shared.Version,
 				}
 				events = append(events, ack)
@@ -129,9 +129,9 @@ func (r *region) drainRelay(peer int, events []relay.Event) (all []*message) {
 // that carries key material, also without the material.
 func (m *model) updateVariants(update relay.Message) []*message {
 	variants := []*message{m.request(update)}
-	if record, ok := update.Body.(*family.ReceiveRecord); ok && len(record.Carried) > 0 {
+	if record, ok := update.Body.(*family.ReceiveRecord); ok && len(record.Materials) > 0 {
 		bare := *record
-		bare.Carried = nil
+		bare.Materials = nil
 		update.Body = &bare
 		variants = append(variants, m.request(update))
 	}
@@ -158,7 +158,7 @@ func (r *region) deny(m *message) *transition {
 	if !ok || m.response != nil {
 		return nil
 	}
-	if _, needed := replication.ConsentNeeded(r.name(), r.key, &record.Record); !needed {
+	if _, needed := replication.PrecheckNeeded(r.name(), r.key, &record.Record); !needed {
 		return nil
 	}
 	if r.denials[m] == nil {
@@ -208,7 +208,7 @@ func (r *region) passToRelay(m *message, state relay.State) *transition {
 			}
 			events = append(events, p.Outcome(nil)) // tells the relay that p ran without an error
 		}
-		for _, a := range work.Answers {
+		for _, a := range work.Responses {
 			replies = append(replies, r.responses(m, a)...)
 		}
 		// A response may show that the peer lacks the key's latest state, which the relay then sends. The
@@ -224,7 +224,7 @@ func (r *region) passToRelay(m *message, state relay.State) *transition {
 
 func (r *region) propose(p *relay.Proposal) *transition {
 	var materials []keyengine.NewMaterial
-	for _, id := range p.Carried() {
+	for _, id := range p.MaterialIDs() {
 		materials = append(materials, keyengine.NewMaterial{ID: id})
 	}
 	return r.decide(p.Engine(materials), 0)
@@ -232,7 +232,7 @@ func (r *region) propose(p *relay.Proposal) *transition {
 
 // responses converts the relay's response to m into messages. A key record that is piggybacked on
 // an acknowledgment becomes a message of its own.
-func (r *region) responses(m *message, a *relay.Answer) (all []*message) {
+func (r *region) responses(m *message, a *relay.Response) (all []*message) {
 	if _, isProbe := m.request.Body.(relay.Probe); isProbe || a.Code != relay.OK {
 		return nil
 	}

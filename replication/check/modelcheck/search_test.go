@@ -73,14 +73,14 @@ func withDenials(configs []Config) []Config {
 // histories in which a Region denies a replica or its promotion.
 func TestTwoRegions(t *testing.T) {
 	sizetest.Slow(t)
-	t.Run("pairs", func(t *testing.T) { check(t, Suite(2, 2, false)...) })
-	t.Run("triples", func(t *testing.T) { check(t, Suite(3, 2, false)...) })
+	t.Run("pairs", func(t *testing.T) { check(t, Suite(SuiteOptions{Calls: 2, Members: 2})...) })
+	t.Run("triples", func(t *testing.T) { check(t, Suite(SuiteOptions{Calls: 3, Members: 2})...) })
 	t.Run("denials", func(t *testing.T) {
 		creation := Config{
 			Regions: SuiteRegions()[:2], Setup: calls("A create"), Expiry: true, Budget: 3,
 			Alphabet: inBoth("replicate peer; update peer; schedule; rotate"),
 		}
-		check(t, withDenials(append(Suite(2, 2, false), creation))...)
+		check(t, withDenials(append(Suite(SuiteOptions{Calls: 2, Members: 2}), creation))...)
 	})
 }
 
@@ -178,9 +178,9 @@ func TestExhaustive(t *testing.T) {
 			Regions: two, Setup: calls("A create; A replicate B; A fence B; A backup"),
 			Calls: calls("A rotate; A restore"), Ordered: true, MaxStates: bounded,
 		}}},
-		{"denied-triples", withDenials(Suite(3, 2, false))},
+		{"denied-triples", withDenials(Suite(SuiteOptions{Calls: 3, Members: 2}))},
 		{"denied-operator", withDenials([]Config{sequences("A create", "replicate peer; update peer; rotate; fence peer; promote", 0)})},
-		{"three-member-pairs", Suite(2, 3, false)},
+		{"three-member-pairs", Suite(SuiteOptions{Calls: 2, Members: 3})},
 	} {
 		t.Run(test.name, func(t *testing.T) { check(t, test.configs...) })
 	}

@@ -7,28 +7,32 @@ func SuiteRegions() []string {
 	return []string{"us-east-1", "eu-west-1", "ap-southeast-2", "ca-central-1"}
 }
 
-// Suite returns a search for every multiset of n concurrent calls on a key with the given number of
-// members, whose primary is in the first Region. If replicate is set, the calls include
-// ReplicateKey to one more Region.
+// SuiteOptions sizes a [Suite].
+type SuiteOptions struct {
+	Calls, Members int
+	Replicate      bool // the calls include ReplicateKey to one more Region
+}
+
+// Suite returns a search for every multiset of concurrent calls on a key whose primary is in the first Region.
 //
 // The setup schedules the deletion that a CancelKeyDeletion needs, unless one of the calls does. A
 // race that involves a deletion appears twice, without and then with Expiry. The searches share
 // a cache, so they must not run concurrently.
-func Suite(n, members int, replicate bool) (all []Config) {
+func Suite(s SuiteOptions) (all []Config) {
 	names := SuiteRegions()
 	// choose extends chosen in every way with calls from rest, which may repeat but keep their order.
 	var choose func(chosen, rest []Call)
 	choose = func(chosen, rest []Call) {
-		if len(chosen) == n {
-			all = append(all, suiteConfigs(chosen, members)...)
+		if len(chosen) == s.Calls {
+			all = append(all, suiteConfigs(chosen, s.Members)...)
 			return
 		}
 		for i, c := range rest {
 			choose(append(slices.Clip(chosen), c), rest[i:])
 		}
 	}
-	choose(nil, suiteCalls(members, replicate))
-	models := map[int]*model{members: newModel(names[:members]), members + 1: newModel(names[:members+1])}
+	choose(nil, suiteCalls(s.Members, s.Replicate))
+	models := map[int]*model{s.Members: newModel(names[:s.Members]), s.Members + 1: newModel(names[:s.Members+1])}
 	for i := range all {
 		all[i].model = models[len(all[i].Regions)]
 	}

@@ -70,13 +70,13 @@ func (a *Auditor) region(name string) *region {
 // Next returns the sequence number of the next log record to read from the named Region.
 func (a *Auditor) Next(name string) uint64 { return a.region(name).seq + 1 }
 
-// Begin marks the start of a pass over the named Region's log. Call EndPass when the pass reaches the
+// StartPass marks the start of a pass over the named Region's log. Call EndPass when the pass reaches the
 // end of the log.
-func (a *Auditor) Begin(name string) { a.region(name).passStart = a.serial }
+func (a *Auditor) StartPass(name string) { a.region(name).passStart = a.serial }
 
-// End records that the Region's log has been read at least to where it ended at StartPass, and checks
+// EndPass records that the Region's log has been read at least to where it ended at StartPass, and checks
 // the other Regions' events that were waiting for that log.
-func (a *Auditor) End(name string) {
+func (a *Auditor) EndPass(name string) {
 	r := a.region(name)
 	r.completePassStart = r.passStart
 	for k := range a.waiting {

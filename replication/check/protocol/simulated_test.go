@@ -87,13 +87,13 @@ func (r *reader) read(regions ...string) {
 		r.lives = maps.Clone(r.logs.lives)
 	}
 	for _, region := range regions {
-		r.Begin(region)
+		r.StartPass(region)
 		for log := r.logs.regions[region]; r.Next(region) <= uint64(len(log)); {
 			if err := r.AddRecord(region, r.Next(region), log[r.Next(region)-1]); err != nil {
 				r.t.Fatal(err)
 			}
 		}
-		r.End(region)
+		r.EndPass(region)
 	}
 }
 

@@ -67,7 +67,7 @@ func (s *fixture) sync() {
 func (s *fixture) send(from, to string) {
 	l := s.locals[from]
 	if l.Shared.Writer == from {
-		s.do(to, family.ReceiveRecord{Record: l.Shared, Carried: l.Held})
+		s.do(to, family.ReceiveRecord{Record: l.Shared, Materials: l.Held})
 	}
 	s.do(to, family.FinishCreate{})
 	if family.SendsStatusTo(from, l) == to {
@@ -393,13 +393,13 @@ func TestAuditorWaitsForSenderLog(t *testing.T) {
 	s.inject("B", "ReceiveRecord", family.RecordAccepted{Record: s.next(nil)}, family.StatusAdvanced{SV: sv}) // a record that A never wrote
 	a := protocol.New()
 	read := func(region string) {
-		a.Begin(region)
+		a.StartPass(region)
 		for seq := a.Next(region); seq <= uint64(len(s.regions[region])); seq++ {
 			if err := a.AddRecord(region, seq, s.regions[region][seq-1]); err != nil {
 				t.Fatal(err)
 			}
 		}
-		a.End(region)
+		a.EndPass(region)
 	}
 	read("A")
 	read("B")

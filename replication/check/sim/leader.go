@@ -99,9 +99,9 @@ func (l *leader) Levels(string) (own, other uint32) {
 	return keyengine.FeatureLevel, keyengine.FeatureLevel
 }
 
-// Refusal implements relay.State. It occasionally rejects a new replica as over quota, or defers
+// RejectReason implements relay.State. It occasionally rejects a new replica as over quota, or defers
 // the decision.
-func (l *leader) Refusal(r *family.Record) (reason string, later bool) {
+func (l *leader) RejectReason(r *family.Record) (reason string, later bool) {
 	if l == l.w.busyLeader {
 		return "", true
 	}
@@ -124,9 +124,9 @@ func (l *leader) Now() int64 { return l.w.now }
 // Paused reports whether replication with a peer Region is paused. It implements relay.State.
 func (l *leader) Paused(to string) bool { return l.w.paused[l.r][indexOf(to)] }
 
-// Dues implements relay.State. It simulates replication lag by allowing sends only at fixed
+// DueTimes implements relay.State. It simulates replication lag by allowing sends only at fixed
 // intervals, with a longer interval for key material than for key records.
-func (l *leader) Dues(ref keyengine.Ref, _ string, _ relay.Confirmed) (d relay.Dues) {
+func (l *leader) DueTimes(ref keyengine.Ref, _ string, _ relay.AckedStatus) (d relay.DueTimes) {
 	if l.w.lag == 0 {
 		return d
 	}
@@ -134,7 +134,7 @@ func (l *leader) Dues(ref keyengine.Ref, _ string, _ relay.Confirmed) (d relay.D
 		every := n * tickMillis
 		return (l.keys[keyOf(ref)].changed + every - 1) / every * every
 	}
-	return relay.Dues{Record: next(l.w.lag), Materials: next(2 * l.w.lag), Status: next(l.w.lag)}
+	return relay.DueTimes{Record: next(l.w.lag), Materials: next(2 * l.w.lag), Status: next(l.w.lag)}
 }
 
 // families yields this leader's view of each key's state.

@@ -114,10 +114,10 @@ func (m *mirror) message(ref keyengine.Ref, c family.Command) (keyengine.Command
 	switch c := c.(type) {
 	case family.ReceiveRecord:
 		c = realOf(c)
-		return keyengine.ReceiveRecord{Record: c.Record, Certificates: c.Certificates, Carried: wrapped(c.Carried), RejectReason: c.RejectReason, Sender: sender(c.From)}, true
+		return keyengine.ReceiveRecord{Record: c.Record, Certificates: c.Certificates, Materials: wrapped(c.Materials), RejectReason: c.RejectReason, Sender: sender(c.From)}, true
 	case family.ReceiveStatus:
 		c = realOf(c)
-		return keyengine.ReceiveStatus{Ref: ref, Status: c.Status, Carried: wrapped(c.Carried)}, true
+		return keyengine.ReceiveStatus{Ref: ref, Status: c.Status, Materials: wrapped(c.Materials)}, true
 	case family.FinishCreate:
 		c = realOf(c)
 		return keyengine.FinishCreate{Ref: ref, Version: c.Version, Materials: wrapped(c.Materials), Sender: sender(c.From)}, true

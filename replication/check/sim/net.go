@@ -144,7 +144,7 @@ func (w *simulation) receive(l *leader, p *packet) {
 		mismatches := l.keysToResend(from, p.entries)
 		// The relay does not see the request, but must still learn the sender's life.
 		w.stepRelay(l, relay.PeerSeen{From: from, Life: m.Life}, mismatches)
-		response := &relay.Answer{From: regionNames[p.to], To: from, Life: l.life, ID: m.ID}
+		response := &relay.Response{From: regionNames[p.to], To: from, Life: l.life, ID: m.ID}
 		w.send(int(p.to), packet{event: response, compares: true, entries: ownSummaries}, from)
 		return
 	}
@@ -177,7 +177,7 @@ func (w *simulation) stepRelay(l *leader, events ...relay.Event) {
 	for _, m := range work.Messages {
 		w.sendMessage(l, m)
 	}
-	for _, a := range work.Answers {
+	for _, a := range work.Responses {
 		if a.Record != nil { // as a random fault, simulate key material that the receiver cannot decrypt
 			a.Record = w.maybeStripMaterial(a.Record)
 		}
@@ -204,7 +204,7 @@ func (w *simulation) sendMessage(l *leader, m *relay.Message) {
 		m.Body = w.maybeStripMaterial(body)
 	case *family.ReceiveStatus:
 		// High probability, because few status messages carry key material.
-		if len(body.Carried) > 0 && w.stripMaterial > 0 && w.rng.IntN(2) == 0 {
+		if len(body.Materials) > 0 && w.stripMaterial > 0 && w.rng.IntN(2) == 0 {
 			w.count("fault: status without secrets")
 			m.Body = &family.ReceiveStatus{Status: body.Status}
 		}
@@ -240,13 +240,13 @@ func (w *simulation) mustBeDue(l *leader, m *relay.Message) {
 	var at int64
 	switch body := m.Body.(type) {
 	case *family.ReceiveRecord:
-		due := l.Dues(m.Ref, m.To, relay.Confirmed{})
+		due := l.DueTimes(m.Ref, m.To, relay.AckedStatus{})
 		at = due.Record
-		if len(body.Carried) > 0 {
+		if len(body.Materials) > 0 {
 			at = due.Materials
 		}
 	case *family.ReceiveStatus:
-		at = l.Dues(m.Ref, m.To, relay.Confirmed{}).Status
+		at = l.DueTimes(m.Ref, m.To, relay.AckedStatus{}).Status
 	}
 	if at > w.now {
 		w.fail(protocol.NothingEarly,
@@ -257,12 +257,12 @@ func (w *simulation) mustBeDue(l *leader, m *relay.Message) {
 // maybeStripMaterial returns c, or occasionally a copy without key material to simulate a receiver
 // that cannot decrypt it.
 func (w *simulation) maybeStripMaterial(c *family.ReceiveRecord) *family.ReceiveRecord {
-	if len(c.Carried) == 0 || w.stripMaterial == 0 || w.rng.Float64() >= w.stripMaterial {
+	if len(c.Materials) == 0 || w.stripMaterial == 0 || w.rng.Float64() >= w.stripMaterial {
 		return c
 	}
 	w.count("fault: record without secrets")
 	bare := *c
-	bare.Carried = nil
+	bare.Materials = nil
 	return &bare
 }
 
@@ -322,10 +322,10 @@ func (w *simulation) traceMessage(m *relay.Message) {
 			return
 		}
 		w.tracef("%s key %s -> %s: record %v, %d materials",
-			m.From, m.Ref.KeyID, m.To, body.Record.Version, len(body.Carried))
+			m.From, m.Ref.KeyID, m.To, body.Record.Version, len(body.Materials))
 	case *family.ReceiveStatus:
 		w.tracef("%s key %s -> %s: status %s, %d materials",
-			m.From, m.Ref.KeyID, m.To, body.Status, len(body.Carried))
+			m.From, m.Ref.KeyID, m.To, body.Status, len(body.Materials))
 	case relay.RecoveryQuery:
 		w.tracef("%s key %s -> %s: recovery query, sender at %v", m.From, m.Ref.KeyID, m.To, body.Applied)
 	}
@@ -337,7 +337,7 @@ func (w *simulation) traceLost(p *packet, how string) {
 	}
 }
 
-func (w *simulation) traceResponse(a *relay.Answer) {
+func (w *simulation) traceResponse(a *relay.Response) {
 	if w.trace == nil || (a.Version.IsZero() && a.Code == relay.OK) {
 		return
 	}

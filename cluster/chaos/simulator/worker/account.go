@@ -168,22 +168,22 @@ func (w *simulation) recordedLines(attempts []chaos.Attempt) (lines []accountLin
 		byClient[a.Client] = append(byClient[a.Client], a)
 	}
 	for _, e := range slices.Concat(h.Entries, h.Injected) {
-		named := cmp.Or(e.Ask.Alias, e.Ask.Key, e.Answer.Key)
+		named := cmp.Or(e.Request.Alias, e.Request.Key, e.Response.Key)
 		request := accountLine{at: time.Duration(e.Start), kind: "request", place: e.Region, rank: rankRequest}
-		request.key = cmp.Or(e.Ask.Key, e.Answer.Key, e.Ask.Target, noKey)
+		request.key = cmp.Or(e.Request.Key, e.Response.Key, e.Request.Target, noKey)
 		request.text = strings.TrimSpace(fmt.Sprint(e.Client, " ", e.Operation, " ", named))
 		response := accountLine{at: time.Duration(e.End), kind: "response", key: request.key, rank: rankResponse}
 		response.place = cmp.Or(e.Node, e.Region)
 		response.text = fmt.Sprint(request.text, ": ", cmp.Or(e.Code, string(e.Outcome)))
-		if e.Answer.Key == named {
-			e.Answer.Key = ""
+		if e.Response.Key == named {
+			e.Response.Key = ""
 		}
-		response.text += values(e.Answer)
+		response.text += values(e.Response)
 		if e.Level != "" {
 			request.text += " [" + e.Level + "]"
 		}
-		e.Ask.Key, e.Ask.Alias = "", "" // the line names them already
-		request.text += values(e.Ask)
+		e.Request.Key, e.Request.Alias = "", "" // the line names them already
+		request.text += values(e.Request)
 		lines = append(lines, request)
 		lines = append(lines, w.attemptLines(e, request.key, attemptsOf(e, byClient[e.Client]))...)
 		lines = append(lines, response)

@@ -37,8 +37,8 @@ func TestAccount(t *testing.T) {
 		if result.Report == nil {
 			t.Fatal(result.Rejected)
 		}
-		if result.Word() != "ok" {
-			t.Errorf("verdict = %s, want ok:\n%s", result.Word(), result.Report)
+		if result.Result() != "ok" {
+			t.Errorf("verdict = %s, want ok:\n%s", result.Result(), result.Report)
 		}
 		if result.Situations[simulator.ElectionInHandoff] == 0 {
 			t.Errorf("situations %v lack %q", result.Situations, simulator.ElectionInHandoff)

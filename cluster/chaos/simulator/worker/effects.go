@@ -21,7 +21,7 @@ func (w *simulation) checkEffects(report *chaos.Report) clients.Verdict {
 		DelaysDeletion:     w.mayDelayDeletion(report.Faults),
 		IgnoresInvocations: slices.ContainsFunc(report.Faults, mayLoseResponseToWrite),
 	}
-	converged := func(v clients.Verdict) bool { return v.Judge == "settled" && v.OK() }
+	converged := func(v clients.Verdict) bool { return v.Checker == "settled" && v.OK() }
 	if slices.ContainsFunc(report.Verdicts, converged) {
 		run.Converged = time.Now()
 		time.Sleep(effects.SchedulerDelay)
@@ -30,7 +30,7 @@ func (w *simulation) checkEffects(report *chaos.Report) clients.Verdict {
 	var err error
 	run.Logs, err = w.readLogs()
 	if err != nil {
-		return clients.Verdict{Judge: effects.Name, Undecided: err.Error()}
+		return clients.Verdict{Checker: effects.Name, Undecided: err.Error()}
 	}
 	return effects.Check(run)
 }

@@ -107,7 +107,7 @@ func (w *simulation) corruptFile(name, part string, r *rand.Rand) error {
 	if w.disks == nil {
 		return nil
 	}
-	return w.disks.SyncAll(string(w.c.Machines.Of(name).Folder)) // a power loss must not undo the damage
+	return w.disks.SyncAll(string(w.c.Machines.Of(name).Dir)) // a power loss must not undo the damage
 }
 
 // leaveOneDisk destroys the Raft logs of all but one of the stopped nodes. It writes that node's state store, which

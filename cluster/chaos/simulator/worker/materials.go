@@ -13,7 +13,7 @@ import (
 // event logs cannot show it, because a recovered Region's log is incomplete.
 func (w *simulation) checkMaterials(verdicts []clients.Verdict) {
 	verdictOf := func(checker string) *clients.Verdict {
-		return &verdicts[slices.IndexFunc(verdicts, func(v clients.Verdict) bool { return v.Judge == checker })]
+		return &verdicts[slices.IndexFunc(verdicts, func(v clients.Verdict) bool { return v.Checker == checker })]
 	}
 	if verdictOf("settled").OK() {
 		held, _ := w.c.Client().EveryKey(w.t.Context(), 0) // a silent Region cannot have converged

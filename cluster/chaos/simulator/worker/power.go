@@ -53,7 +53,7 @@ func (w *simulation) synced(fd int) {
 		trap.skip--
 		if trap.skip == -1 {
 			trap.fired <- filepath.Clean(name)
-			<-trap.machine.Gone
+			<-trap.machine.Killed
 			return
 		}
 	}
@@ -77,7 +77,7 @@ func (w *simulation) cutPower(ctx context.Context, nodes []string, r *rand.Rand)
 // awaitSync stops a node in one of its next syncs, unless it makes too few.
 func (w *simulation) awaitSync(name string, r *rand.Rand) error {
 	machine := w.c.Machines.Of(name)
-	dir, err := filepath.EvalSymlinks(string(machine.Folder))
+	dir, err := filepath.EvalSymlinks(string(machine.Dir))
 	if err != nil {
 		return err
 	}

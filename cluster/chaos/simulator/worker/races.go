@@ -94,7 +94,7 @@ func (w *simulation) countRaces(requests []history.Entry, faults []chaos.Applied
 	sent := map[[2]string][]logLine{} // by key and Region
 	for _, r := range requests {
 		if r.Operation != "DescribeKey" {
-			place := [2]string{r.Ask.Key, r.Region}
+			place := [2]string{r.Request.Key, r.Region}
 			sent[place] = append(sent[place], logLine{at: w.began.Add(time.Duration(r.Start))})
 		}
 	}
@@ -155,7 +155,7 @@ func (w *simulation) countLateReplicas(requests []history.Entry) (n int) {
 		createsReplica := func(e event) bool {
 			at := e.at.Sub(w.began).Milliseconds()
 			during := at >= r.Start/1e6 && at <= r.End/1e6
-			return logevent.Type(e.Type) == logevent.ReplicaCreated && e.Key == r.Ask.Key && during
+			return logevent.Type(e.Type) == logevent.ReplicaCreated && e.Key == r.Request.Key && during
 		}
 		if r.Operation == "ReplicateKey" && r.Outcome == history.OK && !slices.ContainsFunc(w.events, createsReplica) {
 			n++

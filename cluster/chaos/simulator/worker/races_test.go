@@ -23,7 +23,7 @@ func TestCountRaces(t *testing.T) {
 	}
 	request := func(second int64, region, operation string) history.Entry {
 		r := history.Entry{Region: region, Operation: operation, Outcome: history.OK}
-		r.Ask.Key = "key"
+		r.Request.Key = "key"
 		r.Start, r.End = second*1e9, (second+2)*1e9
 		return r
 	}

@@ -12,7 +12,7 @@ import (
 // no wrong clock has made a deletion or an expiry early. An event may be dated earlier, because of two clocks that
 // agree, the leader may take the slower. The faults' times count from began.
 func checkRegionTime(events []event, faults []chaos.Applied, began time.Time) clients.Verdict {
-	v := clients.Verdict{Judge: "time", Unit: "events"}
+	v := clients.Verdict{Checker: "time", Unit: "events"}
 	for _, e := range events {
 		dated, err := time.Parse(time.RFC3339, e.Time)
 		if err != nil {

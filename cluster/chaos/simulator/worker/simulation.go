@@ -81,7 +81,7 @@ func newSimulation(t *testing.T, dir string, job simulator.Job) *simulation {
 		log:        log,
 		random:     rand.New(rand.NewPCG(job.Trial.Seed, 2<<32)),
 		broken:     map[string]chaos.Fault{},
-		exits:      clients.Verdict{Judge: "exits", Unit: "starts"},
+		exits:      clients.Verdict{Checker: "exits", Unit: "starts"},
 		applied:    map[string]*applyTimes{},
 		crashes:    map[string]int{},
 		situations: map[string]int{},
@@ -104,23 +104,23 @@ func (w *simulation) play() *simulator.Result {
 	}
 	w.began = time.Now()
 	report, err := chaos.Run(w.load, w.c.Cluster.Cluster, chaos.Options{
-		Seed:         trial.Seed,
-		For:          time.Duration(trial.For),
-		Clients:      trial.Clients,
-		Pace:         time.Duration(trial.Pace),
-		NodeClients:  trial.NodeClients,
-		FamiliesOnly: trial.FamiliesOnly,
-		Operations:   trial.Operations,
-		Requests:     trial.Requests,
-		Transport:    w.writes.Wrap,
-		Schedule:     schedule,
-		Generated:    !trial.UserSchedule,
-		Lag:          trial.Lag,
-		Plant:        trial.FakeLostWrite,
-		History:      filepath.Join(w.dir, simulator.RecordingFile),
-		Version:      w.job.Version,
-		Hardware:     w.breakAtWrite, // injects power, disk and clock faults
-		BeforeHeal:   w.c.EndCrashes,
+		Seed:          trial.Seed,
+		For:           time.Duration(trial.For),
+		Clients:       trial.Clients,
+		Pace:          time.Duration(trial.Pace),
+		NodeClients:   trial.NodeClients,
+		FamiliesOnly:  trial.FamiliesOnly,
+		Operations:    trial.Operations,
+		Requests:      trial.Requests,
+		Transport:     w.writes.Wrap,
+		Schedule:      schedule,
+		Generated:     !trial.UserSchedule,
+		Lag:           trial.Lag,
+		FakeLostWrite: trial.FakeLostWrite,
+		History:       filepath.Join(w.dir, simulator.RecordingFile),
+		Version:       w.job.Version,
+		Hardware:      w.breakAtWrite, // injects power, disk and clock faults
+		BeforeHeal:    w.c.EndCrashes,
 	})
 	if errors.Is(err, operate.ErrUsage) {
 		return &simulator.Result{Rejected: strings.TrimPrefix(err.Error(), operate.ErrUsage.Error()+": ")}
@@ -130,10 +130,10 @@ func (w *simulation) play() *simulator.Result {
 	}
 	// The checker "logs" compares each node's event log with its state. Package chaos reads both from real
 	// files, which simulated nodes lack, so replace its verdict.
-	logs := slices.IndexFunc(report.Verdicts, func(v clients.Verdict) bool { return v.Judge == "logs" })
+	logs := slices.IndexFunc(report.Verdicts, func(v clients.Verdict) bool { return v.Checker == "logs" })
 	report.Verdicts[logs] = w.verifyStates(report.Faults)
 	if trial.Tuning.Limits.BarrierTimeout > 0 { // reads then fail during an election
-		isLoop := func(v clients.Verdict) bool { return v.Judge == "decrypt loop" }
+		isLoop := func(v clients.Verdict) bool { return v.Checker == "decrypt loop" }
 		report.Verdicts = slices.DeleteFunc(report.Verdicts, isLoop)
 	}
 	w.checkMaterials(report.Verdicts)
@@ -157,7 +157,7 @@ func (w *simulation) start() error {
 	trial := w.job.Trial
 	options := bubbletest.Options{
 		Options:     operate.Options{Regions: trial.Regions, Nodes: trial.Nodes, Port: operate.DefaultPort},
-		Folder:      string(w.clusterDir()),
+		DataDir:     string(w.clusterDir()),
 		Crashable:   true,
 		Halt:        true,
 		Change:      w.configure,
@@ -167,8 +167,8 @@ func (w *simulation) start() error {
 		Log:         w.log.logger(),
 	}
 	if trial.Tuning.TornWrites {
-		options.Rough = bubbletest.NewRough(trial.Seed)
-		options.Rough.OnCrash(w.countCrash)
+		options.Crasher = bubbletest.NewCrasher(trial.Seed)
+		options.Crasher.OnCrash(w.countCrash)
 	}
 	// Invalid options are the user's mistake, but New would report them as a failure.
 	program := process.Program{Network: memnet.New().Host()}

@@ -37,11 +37,11 @@ func TestHardwareFaults(t *testing.T) {
 		if result.Report == nil {
 			t.Fatal(result.Rejected)
 		}
-		if result.Word() != "ok" {
-			t.Errorf("verdict = %s, want ok:\n%s", result.Word(), result.Report)
+		if result.Result() != "ok" {
+			t.Errorf("verdict = %s, want ok:\n%s", result.Result(), result.Report)
 		}
-		if result.Worked != len(schedule) {
-			t.Errorf("%d of %d faults took effect, want all: %+v", result.Worked, len(schedule), result.Faults)
+		if result.InjectedCount != len(schedule) {
+			t.Errorf("%d of %d faults took effect, want all: %+v", result.InjectedCount, len(schedule), result.Faults)
 		}
 		if result.Situations[simulator.ExitOnHungDisk] == 0 {
 			t.Errorf("situations %v lack %q", result.Situations, simulator.ExitOnHungDisk)

@@ -19,7 +19,7 @@ import (
 // verifyStates replays each node's event log, and compares the result with its state and with the other
 // nodes at the same position.
 func (w *simulation) verifyStates(faults []chaos.Applied) clients.Verdict {
-	v := clients.Verdict{Judge: "logs", Unit: "records"}
+	v := clients.Verdict{Checker: "logs", Unit: "records"}
 	file, err := layout.ReadCluster(w.c.Dir)
 	if err != nil {
 		v.Undecided = err.Error()

@@ -120,11 +120,11 @@ func inspectStores(d layout.Dir, c *layout.Cluster, n layout.Node, joining bool)
 	return err
 }
 
-// CheckWatermark returns watermark.ErrPutBack if a stopped node's files lack an entry that it has applied. It ignores
-// other faults.
+// CheckWatermark returns watermark.ErrRolledBack if a stopped node's files lack an entry that it has applied. It
+// ignores other faults.
 func CheckWatermark(d layout.Dir, c *layout.Cluster, n layout.Node) error {
 	const joining = false
-	if err := inspectStores(d, c, n, joining); errors.Is(err, watermark.ErrPutBack) {
+	if err := inspectStores(d, c, n, joining); errors.Is(err, watermark.ErrRolledBack) {
 		return err
 	}
 	return nil

@@ -54,14 +54,14 @@ func (k *intactKeys) compareListings(ctx context.Context, leaders map[string]*ad
 
 	var expected []regionalKey
 	for region, leader := range leaders {
-		for line, err := range leader.Holdings(ctx) {
+		for line, err := range leader.MultiRegionKeys(ctx) {
 			if err != nil {
 				return false
 			}
 			if line.Key == nil || line.Key.Own == nil || line.Key.Own.State == "Deleted" {
 				continue
 			}
-			if len(line.Key.Own.Awaits) > 0 {
+			if len(line.Key.Own.AwaitedRegions) > 0 {
 				return false
 			}
 			ref := keyengine.Ref{Account: line.Key.Shared.Account, KeyID: line.Key.KeyID}
@@ -131,7 +131,7 @@ func (k *intactKeys) fetch(ctx context.Context, leader *adminapi.Client, key reg
 func (k *intactKeys) learn(key regionalKey, state *adminapi.KeyState) {
 	imported := state.Shared.Origin == "EXTERNAL" // no peer sends such material
 	hasMaterial := imported || len(state.Own.Held) >= len(state.Shared.Materials)
-	if !state.Own.Complete || !hasMaterial || len(state.Own.Awaits) > 0 {
+	if !state.Own.Complete || !hasMaterial || len(state.Own.AwaitedRegions) > 0 {
 		return
 	}
 	k.known[key] = true
@@ -149,8 +149,9 @@ func (k *intactKeys) learn(key regionalKey, state *adminapi.KeyState) {
 // isNewReplica reports whether m has never reported to the primary. A primary has only the reports of the key's
 // current epoch, so it cannot tell that of an older replica.
 func isNewReplica(primary *adminapi.KeyState, m adminapi.ListedMember) bool {
-	isItsReport := func(s adminapi.KnownStatus) bool { return s.From == m.Region && s.Inc == m.Inc }
-	return epochOf(m.Inc) == epochOf(primary.Shared.Version) && !slices.ContainsFunc(primary.Own.Knows, isItsReport)
+	isItsReport := func(s adminapi.ReplicaStatus) bool { return s.From == m.Region && s.Incarnation == m.Incarnation }
+	sameEpoch := epochOf(m.Incarnation) == epochOf(primary.Shared.Version)
+	return sameEpoch && !slices.ContainsFunc(primary.Own.ReplicaStatuses, isItsReport)
 }
 
 // epochOf returns a key record's version without its last part, the sequence number.

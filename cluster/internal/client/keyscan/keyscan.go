@@ -29,7 +29,7 @@ func Unreadable(err error) bool {
 		kmsapi.KMSInvalidStateException, kmsapi.UnsupportedOperationException:
 		return true
 	}
-	return e.Response.Missing()
+	return e.Response.Unimplemented()
 }
 
 // untilFound repeats read for 7 seconds while it returns NotFoundException: AWS KMS is eventually

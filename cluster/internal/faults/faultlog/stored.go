@@ -32,7 +32,7 @@ func stored(dir layout.Dir) (list []Fault, _ error) {
 	for _, rule := range table.Live(time.Now()) {
 		list = append(list, Network(rule))
 	}
-	settings, err := replication.LoadSettings(dir.DialsFile())
+	settings, err := replication.LoadSettings(dir.ReplicationFile())
 	if err != nil {
 		return nil, err
 	}

@@ -41,8 +41,8 @@ func Members(ends ...string) (members []string) {
 	return members
 }
 
-// Reach reports whether the ends a and b have links inside a Region, and whether they have links between Regions.
-func Reach(a, b string) (inside, between bool) {
+// LinkScopes reports whether the ends a and b have links inside a Region, and whether they have links between Regions.
+func LinkScopes(a, b string) (inside, between bool) {
 	for _, from := range Members(a) {
 		for _, to := range Members(b) {
 			same := layout.RegionOf(from) == layout.RegionOf(to)
@@ -112,7 +112,7 @@ func checkDisjoint(a, b []string) error {
 // the nodes of a Region.
 func CheckCovers(a, b string, nodes func(region string) []string) error {
 	region := layout.RegionOf(Members(a)[0])
-	_, between := Reach(a, b)
+	_, between := LinkScopes(a, b)
 	switch {
 	case a == b && a != region:
 		return endsErrorf("%.100s is at both ends, so the fault covers no link: name another node or its Region", a)

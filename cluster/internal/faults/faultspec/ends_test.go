@@ -155,7 +155,7 @@ func TestReach(t *testing.T) {
 		{"b,a/1", "a"}:   {inside: true, between: true},
 	} {
 		var got reach
-		got.inside, got.between = Reach(ends[0], ends[1])
+		got.inside, got.between = LinkScopes(ends[0], ends[1])
 		if got != want {
 			t.Errorf("%q: got %+v, want %+v", ends, got, want)
 		}

@@ -20,8 +20,8 @@ var flagSynonyms = map[string]string{"p": "probability", "regions": "region", "o
 // A setting is a parameter as it is written, with a flag or a keyword.
 type setting struct{ name, value string }
 
-// Begins reports whether a fault can begin with the given word.
-func Begins(word string) bool {
+// IsFirstWord reports whether a fault can begin with the given word.
+func IsFirstWord(word string) bool {
 	return word == program || Lookup(word).Name != "" || len(subcommands(word)) > 0
 }
 
@@ -239,7 +239,7 @@ func (f *Fault) set(s setting) (err error) {
 		return fmt.Errorf("missing value after %q", s.name)
 	case s.name == "for":
 		f.For, err = ParseDuration(s.value)
-		if err == nil && f.For <= 0 && f.Spec.Lasts {
+		if err == nil && f.For <= 0 && f.Spec.Timed {
 			return fmt.Errorf("--for %s must be greater than zero", f.For)
 		}
 		return err

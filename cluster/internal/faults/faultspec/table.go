@@ -89,11 +89,11 @@ func LossModes() []string {
 // table declares every kind. The schedule that a seed generates depends on the order of the kinds, and its text on
 // the order of their parameters.
 var table = []*Spec{{
-	Name: "kill", In: everywhere, Targets: nodeSets, Lasts: true, Stops: true, Exclusive: true,
+	Name: "kill", In: everywhere, Targets: nodeSets, Timed: true, Stops: true, Exclusive: true,
 	Noun:   "killed node",
 	Effect: "Kills nodes with SIGKILL",
 }, {
-	Name: "pause", In: everywhere, Targets: nodeSets, Lasts: true, Stops: true, Exclusive: true,
+	Name: "pause", In: everywhere, Targets: nodeSets, Timed: true, Stops: true, Exclusive: true,
 	Effect: "Pauses nodes with SIGSTOP",
 }, {
 	Name: "stop", In: Command | Scenario, Targets: nodeSets,
@@ -108,30 +108,30 @@ var table = []*Spec{{
 	Name: "resume", In: Command | Scenario, Targets: nodeSets,
 	Effect: "Resumes paused nodes",
 }, {
-	Name: "cut", Command: "partition", In: everywhere, Targets: link, Lasts: true,
+	Name: "cut", Command: "partition", In: everywhere, Targets: link, Timed: true,
 	Params:  []Param{oneWay},
 	Network: fault.Partition, Symptom: "is partitioned",
 	Noun:   "network partition",
 	Effect: "Blocks all traffic",
 }, {
-	Name: "one-way", Command: "partition --one-way", In: everywhere, Targets: link, Lasts: true,
+	Name: "one-way", Command: "partition --one-way", In: everywhere, Targets: link, Timed: true,
 	Params:  []Param{oneWay},
 	Network: fault.Partition,
 	Effect:  "Blocks the connections that the first target opens",
 }, {
-	Name: "flap", In: Schedule | Scenario, Targets: link, Lasts: true,
+	Name: "flap", In: Schedule | Scenario, Targets: link, Timed: true,
 	Params: []Param{oneWay, {Name: "count", Type: count, Required: true, positional: true, only: Scenario}},
 	Effect: "Partitions and heals repeatedly",
 	Caveat: "A scenario needs `--count`, the number of 600 ms cycles",
 }, {
-	Name: "isolate", In: Schedule | Scenario, Targets: Targets{"NODE|REGION", 1, 1, Region | Node}, Lasts: true,
+	Name: "isolate", In: Schedule | Scenario, Targets: Targets{"NODE|REGION", 1, 1, Region | Node}, Timed: true,
 	Noun:   "network isolation",
 	Effect: "Partitions the target from all others",
 }, {
-	Name: "swizzle", In: Schedule, Lasts: true,
+	Name: "swizzle", In: Schedule, Timed: true,
 	Effect: "Cuts the links between Regions one at a time, then heals them in another order",
 }, {
-	Name: "delay", In: everywhere, Targets: link, Lasts: true,
+	Name: "delay", In: everywhere, Targets: link, Timed: true,
 	Params: []Param{
 		latency,
 		{Name: "jitter", Type: Duration, Help: "maximum random deviation from --latency"},
@@ -141,17 +141,17 @@ var table = []*Spec{{
 	Effect: "Delays messages",
 	Caveat: "The default jitter is half the latency in a schedule, and 0 elsewhere",
 }, {
-	Name: "drop", In: everywhere, Targets: link, Lasts: true,
+	Name: "drop", In: everywhere, Targets: link, Timed: true,
 	Params:  []Param{probability, oneWay},
 	Network: fault.Drop, Symptom: "drops messages",
 	Effect: "Drops messages; inside a Region, resets connections",
 }, {
-	Name: "duplicate", In: everywhere, Targets: link, Lasts: true,
+	Name: "duplicate", In: everywhere, Targets: link, Timed: true,
 	Params:  []Param{probability, oneWay},
 	Network: fault.Duplicate, Symptom: "duplicates messages",
 	Effect: "Duplicates messages; inside a Region, resets connections",
 }, {
-	Name: "wipe-broker", Aliases: []string{"wipe broker"}, In: Schedule | Scenario, Lasts: true,
+	Name: "wipe-broker", Aliases: []string{"wipe broker"}, In: Schedule | Scenario, Timed: true,
 	Effect: "Drops all messages between Regions",
 	Caveat: "A scenario drops only those in flight",
 }, {
@@ -177,38 +177,38 @@ var table = []*Spec{{
 	Effect: "Replaces the node with an empty one",
 	Caveat: "A schedule implies `--force`",
 }, {
-	Name: "add", In: Command | Schedule, Targets: oneRegion, Lasts: true, Exclusive: true,
+	Name: "add", In: Command | Schedule, Targets: oneRegion, Timed: true, Exclusive: true,
 	Params: []Param{{Name: "read-replica", Type: Switch}},
 	Effect: "Adds a node",
 }, {
-	Name: "remove", In: Command | Schedule, Targets: oneNode, Lasts: true, Exclusive: true,
+	Name: "remove", In: Command | Schedule, Targets: oneNode, Timed: true, Exclusive: true,
 	Params: []Param{{Name: "purge", Type: Switch, unlisted: true}},
 	Effect: "Removes the node",
 	Caveat: "A schedule implies `--purge`",
 }, {
 	Name: "outage", Command: "rule add outage", In: Command | Schedule,
-	IsRule: true, Targets: ruleRegions, Lasts: true,
+	IsRule: true, Targets: ruleRegions, Timed: true,
 	Params: ruleParams(Param{Name: "mode", keyword: "mode"}, message),
 	Effect: "Makes a Region unavailable at the gateway",
 }, {
 	Name: "latency", Command: "rule add latency", In: Command | Schedule,
-	IsRule: true, Targets: ruleRegions, Lasts: true,
+	IsRule: true, Targets: ruleRegions, Timed: true,
 	Params: ruleParams(Param{Name: "latency", Required: true, keyword: "by"}), // a duration or a distribution
 	Effect: "Delays requests",
 }, {
 	Name: "throttle", Command: "rule add throttle", In: Command | Schedule,
-	IsRule: true, Targets: ruleRegions, Lasts: true,
+	IsRule: true, Targets: ruleRegions, Timed: true,
 	Params: ruleParams(message),
 	Effect: "Responds with `ThrottlingException`",
 	Caveat: "A schedule can shorten it to `throttle`, whereas `meridian throttle` sets quotas",
 }, {
 	Name: "error", Command: "rule add error", In: Command | Schedule,
-	IsRule: true, Targets: ruleRegions, Lasts: true,
+	IsRule: true, Targets: ruleRegions, Timed: true,
 	Params: ruleParams(Param{Name: "error"}, message),
 	Effect: "Responds with an API error",
 }, {
 	Name: "lost-response", Command: "rule add lost-response", In: Command | Schedule,
-	IsRule: true, Targets: ruleRegions, Lasts: true,
+	IsRule: true, Targets: ruleRegions, Timed: true,
 	Params: ruleParams(),
 	Effect: "Executes requests, then closes the connection",
 	Caveat: "A schedule spares writes, unless `--operation` names them",
@@ -222,7 +222,7 @@ var table = []*Spec{{
 	Name: "eventual-consistency", In: Command,
 	Effect: "Makes reads stale at random",
 }, {
-	Name: "lag", Command: "lag set", In: everywhere, Lasts: true,
+	Name: "lag", Command: "lag set", In: everywhere, Timed: true,
 	Params: []Param{
 		{Name: "profile", positional: true, noFlag: true},
 		{Name: "latency", Type: Duration, keyword: "by"},
@@ -247,20 +247,20 @@ var table = []*Spec{{
 	Effect: "Makes every replica in the Region the primary",
 	Caveat: "With `--running`, only the built-in load's",
 }, {
-	Name: "power-loss", In: Simulation, Targets: nodeSet, Lasts: true, Stops: true, Exclusive: true, Unlogged: true,
+	Name: "power-loss", In: Simulation, Targets: nodeSet, Timed: true, Stops: true, Exclusive: true, Unlogged: true,
 	Effect: "Cuts the power, if possible during a sync. Any part of what was not synced is lost",
 }, {
-	Name: "slow-disk", In: Simulation, Targets: nodeSet, Lasts: true, Degrades: true, Unlogged: true,
+	Name: "slow-disk", In: Simulation, Targets: nodeSet, Timed: true, Degrades: true, Unlogged: true,
 	Params: []Param{latency},
 	Effect: "Delays each write by a random time up to the given one",
 }, {
-	Name: "hung-disk", In: Simulation, Targets: oneNode, Lasts: true, Exclusive: true, Unlogged: true, MinNodes: 3,
+	Name: "hung-disk", In: Simulation, Targets: oneNode, Timed: true, Exclusive: true, Unlogged: true, MinNodes: 3,
 	Effect: "Blocks all writes; the node exits after 30 seconds",
 }, {
-	Name: "full-disk", In: Simulation, Targets: oneNode, Lasts: true, Exclusive: true, Unlogged: true, MinNodes: 3,
+	Name: "full-disk", In: Simulation, Targets: oneNode, Timed: true, Exclusive: true, Unlogged: true, MinNodes: 3,
 	Effect: "Fails writes with `ENOSPC`; the node exits",
 }, {
-	Name: "failing-disk", In: Simulation, Targets: oneNode, Lasts: true, Exclusive: true, Unlogged: true, MinNodes: 3,
+	Name: "failing-disk", In: Simulation, Targets: oneNode, Timed: true, Exclusive: true, Unlogged: true, MinNodes: 3,
 	Params: []Param{{Name: "probability", Type: Probability, keyword: "p"}},
 	Effect: "Fails reads, writes and syncs with `EIO`; the node exits",
 }, {
@@ -268,24 +268,24 @@ var table = []*Spec{{
 	Params: []Param{{Name: "file", keyword: "file", choices: NodeFiles()}},
 	Effect: "Kills the node, damages a file and restarts it. Five seconds later, replaces it",
 }, {
-	Name: "skew", In: Simulation, Targets: oneNode, Lasts: true, Degrades: true, Unlogged: true, MinNodes: 3,
+	Name: "skew", In: Simulation, Targets: oneNode, Timed: true, Degrades: true, Unlogged: true, MinNodes: 3,
 	Params: []Param{{Name: "by", Type: Duration, Required: true, keyword: "by", min: -maxJump, max: maxJump}},
 	Effect: "Makes the node's wall clock jump ahead or, with a negative duration, back",
 }, {
-	Name: "starve", In: Simulation, Targets: nodeSet, Lasts: true, Degrades: true, Unlogged: true,
+	Name: "starve", In: Simulation, Targets: nodeSet, Timed: true, Degrades: true, Unlogged: true,
 	Params: []Param{latency},
 	Effect: "Often stalls a goroutine, and sometimes the whole node, for a random time up to the given one",
 }, {
-	Name: "clog", In: Simulation, Targets: oneNode, Lasts: true, MinNodes: 3,
+	Name: "clog", In: Simulation, Targets: oneNode, Timed: true, MinNodes: 3,
 	Effect: "Makes the delay to or from the node grow steadily and then shrink, and stalls the other direction",
 }, {
-	Name: "divide", In: Simulation, Targets: oneNode, Lasts: true, MinNodes: 3,
+	Name: "divide", In: Simulation, Targets: oneNode, Timed: true, MinNodes: 3,
 	Effect: "Partitions the node and one other, such as a read replica, from the rest of their Region",
 }, {
 	Name: "reelect", In: Simulation, Targets: oneRegion, Stops: true, Exclusive: true, MinNodes: 3,
 	Effect: "Partitions the nodes until the leader has stepped down and won a later election",
 }, {
-	Name: "lose-region", In: Simulation, Targets: oneRegion, Lasts: true, Stops: true, Exclusive: true, Unlogged: true,
+	Name: "lose-region", In: Simulation, Targets: oneRegion, Timed: true, Stops: true, Exclusive: true, Unlogged: true,
 	MinRegions: 2,
 	Params:     []Param{{Name: "mode", keyword: "mode", choices: LossModes()}},
 	Effect:     "Kills or cuts off the Region, takes over its keys or recovers it, and brings it back",

@@ -26,7 +26,7 @@ func (f *findings) checkLinks(regions []view.RegionStatus) {
 
 func (f *findings) checkLink(from, to view.RegionStatus) {
 	var backlog relay.Lag
-	for _, l := range f.status.Waiting {
+	for _, l := range f.status.PendingLinks {
 		if l.From == from.Region && l.To == to.Region {
 			backlog = l
 		}

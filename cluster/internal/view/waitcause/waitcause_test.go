@@ -46,7 +46,7 @@ func TestCause(t *testing.T) {
 		return inject(fault.Rule{Kind: fault.Delay, A: a, B: b, Latency: time.Second})
 	}
 	pauseSync := func(s *view.Status) { s.SyncPaused = []string{"w"} }
-	lag := func(s *view.Status) { s.Waiting = view.Lags{{From: "e", To: "w", PendingKeys: 1, DelayedKeys: 1}} }
+	lag := func(s *view.Status) { s.PendingLinks = view.Lags{{From: "e", To: "w", PendingKeys: 1, DelayedKeys: 1}} }
 	on := func(goal Goal, places ...string) Wait { return Wait{Goal: goal, Places: places} }
 
 	// nodes describes Region e. Region w is healthy.

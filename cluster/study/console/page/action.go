@@ -94,7 +94,7 @@ func (h *Handler) act(ctx context.Context, c Cluster, body io.Reader) (any, erro
 		done.Output = resp.Output
 		done.Summary = scenario.Summarize(a.At[0], a.Call, resp)
 		if err == nil && resp.Code != "" {
-			err = &adminapi.Fault{Code: resp.Code, Message: resp.Text}
+			err = &adminapi.APIError{Code: resp.Code, Message: resp.Text}
 		}
 	case "heal":
 		var from, to string // the ends of one link, or empty to heal all links

@@ -34,7 +34,7 @@ const (
 // Cluster is the backend that the page displays and controls: a real cluster or a virtual-time
 // simulation. The handler opens it anew for each request.
 type Cluster interface {
-	world.World
+	world.Backend
 	// Progress returns the progress messages that the cluster has logged since it was opened.
 	Progress() []string
 
@@ -59,12 +59,12 @@ type Cluster interface {
 	// Explain evaluates whether a principal is authorized for a request.
 	Try(context.Context, *Try) (*Exchange, error)
 	Records(ctx context.Context, request string, show func(*audit.Record) error) error
-	Explain(ctx context.Context, region string, q adminapi.Question) (adminapi.ExplainResponse, error)
+	Explain(ctx context.Context, region string, q adminapi.AuthQuery) (adminapi.ExplainResponse, error)
 
 	// Offers lists the built-in scenarios. OpenBackend returns a backend for a scenario, or the reason why it cannot
 	// start now.
 	Offers() ([]lesson.Offer, error)
-	OpenBackend(s *scenario.Scenario) (world.World, error)
+	OpenBackend(s *scenario.Scenario) (world.Backend, error)
 }
 
 // A FaultRecorder is a Cluster that knows when its faults began and ended. For other clusters, the
@@ -85,7 +85,7 @@ func (u BadRequestError) Error() string { return string(u) }
 // ErrorBody returns the response for an error of [Handler.Handle]. It has the code of a KMS request that was rejected.
 func ErrorBody(err error) map[string]string {
 	body := map[string]string{"error": err.Error()}
-	apiErr, ok := errors.AsType[*adminapi.Fault](err)
+	apiErr, ok := errors.AsType[*adminapi.APIError](err)
 	if ok && apiErr.Code != kmsapi.KMSInternalException { // after which the request may have taken effect
 		body["code"] = apiErr.Code
 	}
@@ -223,7 +223,7 @@ func (h *Handler) Handle(ctx context.Context, name string, q url.Values, body io
 			if err != nil {
 				return nil, err
 			}
-			return c.Explain(ctx, query.Region, query.Question)
+			return c.Explain(ctx, query.Region, query.AuthQuery)
 		case "lessons": // list the built-in scenarios
 			return c.Offers()
 		}
@@ -247,8 +247,8 @@ func decodeBody[T any](body io.Reader) (v T, err error) {
 // Play starts a scenario, replacing any that is running.
 func (h *Handler) Play(s *scenario.Scenario) error {
 	defer h.Expire()
-	return h.Lessons.Play(h.ctx, s, func() (world.World, error) {
-		return withCluster(h, func(c Cluster) (world.World, error) { return c.OpenBackend(s) })
+	return h.Lessons.Play(h.ctx, s, func() (world.Backend, error) {
+		return withCluster(h, func(c Cluster) (world.Backend, error) { return c.OpenBackend(s) })
 	})
 }
 

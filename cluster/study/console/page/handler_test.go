@@ -16,13 +16,13 @@ import (
 // backendOnly is a cluster that can only play a lesson. Any query panics.
 type backendOnly struct{ Cluster }
 
-func (backendOnly) OpenBackend(s *scenario.Scenario) (world.World, error) {
+func (backendOnly) OpenBackend(s *scenario.Scenario) (world.Backend, error) {
 	w, err := virtual.New(virtual.Options{Regions: s.Regions})
 	return sleepingBackend{w}, err
 }
 
 // sleepingBackend lets time pass while a lesson waits, as a real cluster does.
-type sleepingBackend struct{ world.World }
+type sleepingBackend struct{ world.Backend }
 
 func (sleepingBackend) RunInterval(ctx context.Context) error {
 	time.Sleep(time.Second)

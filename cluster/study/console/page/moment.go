@@ -155,18 +155,18 @@ func (m *moment) setStatus(polls []poll, at int64, valid func(*poll) bool) {
 	}
 
 	status := candidates[i].status
-	status.Waiting = view.Lags{}
+	status.PendingLinks = view.Lags{}
 	m.Status = &status
 	if before == nil || after == nil {
 		m.PendingUnknown = true
 		return
 	}
-	for _, l := range before.status.Waiting {
+	for _, l := range before.status.PendingLinks {
 		same := func(x relay.Lag) bool { return x.From == l.From && x.To == l.To && x.PendingKeys == l.PendingKeys }
-		if slices.ContainsFunc(after.status.Waiting, same) {
+		if slices.ContainsFunc(after.status.PendingLinks, same) {
 			l.OldestMillis += max(0, at-before.until)
-			status.Waiting = append(status.Waiting, l)
+			status.PendingLinks = append(status.PendingLinks, l)
 		}
 	}
-	m.PendingUnknown = len(status.Waiting) < max(len(before.status.Waiting), len(after.status.Waiting))
+	m.PendingUnknown = len(status.PendingLinks) < max(len(before.status.PendingLinks), len(after.status.PendingLinks))
 }

@@ -14,7 +14,7 @@ func TestMoment(t *testing.T) {
 	polled := func(at int64, state string, pending int) poll {
 		s := view.Status{Regions: []view.RegionStatus{{Region: "a", Nodes: []view.NodeStatus{{Name: "a/1", State: state}}}}}
 		if pending > 0 {
-			s.Waiting = view.Lags{{From: "a", To: "b", PendingKeys: pending}}
+			s.PendingLinks = view.Lags{{From: "a", To: "b", PendingKeys: pending}}
 		}
 		return poll{at, at, mapStatus{Status: s}}
 	}
@@ -44,7 +44,7 @@ func TestMoment(t *testing.T) {
 		m.setStatusAndFaults(polls, history, at)
 		got := "unknown"
 		if s := m.Status; s != nil {
-			pending := fmt.Sprint(len(s.Waiting), " pending")
+			pending := fmt.Sprint(len(s.PendingLinks), " pending")
 			if m.PendingUnknown {
 				pending = "pending unknown"
 			}

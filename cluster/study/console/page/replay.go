@@ -268,7 +268,7 @@ func (r *replay) awaitStates(o *observation) {
 			m := member{id, region.Name}
 			cell, _ := o.member(id, region.Name)
 			switch {
-			case cell == nil || cell.Promised:
+			case cell == nil || cell.Requested:
 			case cell.State == "Creating" || cell.State == "Updating": // a wait could miss it
 				delete(r.states, m)
 			default:

@@ -55,7 +55,7 @@ func observe(ctx context.Context, c Cluster, ids []string) (*observation, error)
 		return nil, err
 	}
 
-	o := &observation{DevelopmentKeys: status.DevelopmentKeys.Work}
+	o := &observation{DevelopmentKeys: status.DevelopmentKeys.Enabled}
 	for _, r := range status.Regions {
 		region := observedRegion{
 			Name:   r.Region,
@@ -77,7 +77,7 @@ func observe(ctx context.Context, c Cluster, ids []string) (*observation, error)
 			o.Faults = append(o.Faults, f)
 		}
 	}
-	for _, l := range status.Waiting {
+	for _, l := range status.PendingLinks {
 		o.Pending = append(o.Pending, [2]string{l.From, l.To})
 	}
 	for _, row := range keys.Rows {

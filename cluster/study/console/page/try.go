@@ -74,7 +74,7 @@ func Send(r *http.Request, do func(*http.Request) (*http.Response, error)) (*Exc
 
 // AccessQuery asks a Region whether a principal is authorized for a request.
 type AccessQuery struct {
-	adminapi.Question
+	adminapi.AuthQuery
 	Region string `json:"region"`
 }
 
@@ -91,7 +91,7 @@ func records(ctx context.Context, c Cluster, q url.Values) ([]json.RawMessage, e
 	found := []json.RawMessage{}
 	err := c.Records(ctx, request, func(r *audit.Record) error {
 		otherRequest := awaitRequest && r.Event.RequestID != request
-		otherKey := key != "" && !r.About(key)
+		otherKey := key != "" && !r.Concerns(key)
 		if otherRequest || otherKey || (onlyFailed && r.Event.ErrorCode == "") {
 			return nil
 		}

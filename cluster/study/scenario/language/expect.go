@@ -12,11 +12,11 @@ import (
 // Expectation is a parsed "expect" line. It applies to the response's error if Code is set, and to
 // the output field at Path otherwise.
 type Expectation struct {
-	Code  string // expected error code
-	Said  string // expected substring of the error message; "…" matches any characters
-	Path  string
-	Op    string // "=", "!=", "exists" or "absent"
-	Value any
+	Code    string // expected error code
+	Message string // expected substring of the error message; "…" matches any characters
+	Path    string
+	Op      string // "=", "!=", "exists" or "absent"
+	Value   any
 }
 
 // Mismatch holds the expected and actual results of a failed Expectation, formatted for display.
@@ -34,7 +34,7 @@ func Expect(words []string) (e Expectation, err error) {
 	case len(words) == 2 && words[0] == "error":
 		e.Code = words[1]
 	case len(words) == 4 && words[0] == "error" && words[2] == "saying":
-		e.Code, e.Said = words[1], Unquote(words[3])
+		e.Code, e.Message = words[1], Unquote(words[3])
 	case len(words) == 2 && (words[1] == "exists" || words[1] == "absent"):
 		e.Path, e.Op = words[0], words[1]
 	case len(words) == 3 && (words[1] == "=" || words[1] == "!="):
@@ -56,8 +56,8 @@ func (e Expectation) String() string {
 	switch {
 	case e.Code == Unavailable:
 		return e.Code
-	case e.Said != "":
-		return fmt.Sprintf("error %s saying %q", e.Code, e.Said)
+	case e.Message != "":
+		return fmt.Sprintf("error %s saying %q", e.Code, e.Message)
 	case e.Code != "":
 		return "error " + e.Code
 	case e.Op == "exists" || e.Op == "absent":

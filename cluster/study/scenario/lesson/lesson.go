@@ -1,7 +1,7 @@
 // Package lesson runs scenarios interactively for the web console, one page at a time.
 //
 //	p := lesson.NewPlayer(backendMu)
-//	err := p.Play(ctx, s, func() (world.World, error) { return live.Running(c, false), nil })
+//	err := p.Play(ctx, s, func() (world.Backend, error) { return live.Running(c, false), nil })
 //	p.Watch() // on each poll by a viewer
 //	p.Next(3) // when a viewer advances to a page
 //
@@ -28,13 +28,13 @@ const idleTimeout = 15 * time.Minute
 
 // Offer is an entry in the console's scenario menu.
 type Offer struct {
-	Name   string `json:"name"`
-	Title  string `json:"title"`
-	Lesson bool   `json:"lesson,omitempty"` // whether this is an introductory lesson
-	Topic  string `json:"topic,omitempty"`  // empty for an introductory lesson
-	Steps  int    `json:"steps"`            // number of pages
-	First  string `json:"first"`            // narration of the first page
-	Unable string `json:"unable,omitempty"` // why this backend cannot run the scenario, if it cannot
+	Name       string `json:"name"`
+	Title      string `json:"title"`
+	Lesson     bool   `json:"lesson,omitempty"` // whether this is an introductory lesson
+	Topic      string `json:"topic,omitempty"`  // empty for an introductory lesson
+	Steps      int    `json:"steps"`            // number of pages
+	First      string `json:"first"`            // narration of the first page
+	SkipReason string `json:"unable,omitempty"` // why this backend cannot run the scenario, if it cannot
 
 	Narrated  bool   `json:"narrated,omitempty"`  // false for a plain scenario, whose pages are its steps
 	LagBlocks bool   `json:"lagBlocks,omitempty"` // whether removing the lag profile would let it run
@@ -42,11 +42,11 @@ type Offer struct {
 }
 
 // withoutLag hides a backend's lag profile from [scenario.CheckBackend].
-type withoutLag struct{ world.World }
+type withoutLag struct{ world.Backend }
 
 // Offers lists the introductory lessons and then the other built-in scenarios by topic. It marks those that
 // backend w cannot run.
-func Offers(w world.World) (all []Offer, err error) {
+func Offers(w world.Backend) (all []Offer, err error) {
 	library, err := scenario.Library()
 	if err != nil {
 		return nil, err
@@ -71,7 +71,7 @@ func Offers(w world.World) (all []Offer, err error) {
 			}
 			if err := scenario.CheckBackend(s, w); err != nil {
 				fixable, _ := errors.AsType[errkind.Fixable](err)
-				offer.Unable = err.Error()
+				offer.SkipReason = err.Error()
 				offer.Command = fixable.Command
 				offer.LagBlocks = scenario.CheckBackend(s, withoutLag{w}) == nil
 			}
@@ -111,7 +111,7 @@ type Lesson struct {
 }
 
 // newLesson returns the state of a run on backend w before its first step.
-func newLesson(s *scenario.Scenario, w world.World) Lesson {
+func newLesson(s *scenario.Scenario, w world.Backend) Lesson {
 	var logs []string
 	if showsLogs(s) && w.Supports(world.RaftLogs) == nil {
 		logs = s.Regions
@@ -185,7 +185,7 @@ func (p *Player) ViewerAhead() bool {
 
 // Play stops the current scenario, opens a backend with open, and runs s on it in the background
 // until it ends or ctx is canceled.
-func (p *Player) Play(ctx context.Context, s *scenario.Scenario, open func() (world.World, error)) error {
+func (p *Player) Play(ctx context.Context, s *scenario.Scenario, open func() (world.Backend, error)) error {
 	p.startMu.Lock()
 	defer p.startMu.Unlock()
 	p.stopAndWait()
@@ -231,7 +231,7 @@ func (p *Player) stopAndWait() {
 	}
 }
 
-func (p *Player) run(ctx context.Context, s *scenario.Scenario, w world.World) {
+func (p *Player) run(ctx context.Context, s *scenario.Scenario, w world.Backend) {
 	defer close(p.done)
 	p.backendMu.Lock()
 	defer p.backendMu.Unlock()
@@ -260,7 +260,7 @@ func (p *Player) update(f func(*Lesson)) {
 // audience adapts a Player to scenario.Audience for one run.
 type audience struct {
 	*Player
-	backend world.World
+	backend world.Backend
 	ctx     context.Context
 	stop    context.CancelFunc
 	source  []string // the scenario's lines

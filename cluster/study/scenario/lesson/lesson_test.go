@@ -31,7 +31,7 @@ func TestViewerAheadOfScenario(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				var backendMu sync.Mutex
 				p := lesson.NewPlayer(&backendMu)
-				err = p.Play(t.Context(), s, func() (world.World, error) {
+				err = p.Play(t.Context(), s, func() (world.Backend, error) {
 					return virtual.New(virtual.Options{Regions: s.Regions, Nodes: s.Nodes})
 				})
 				if err != nil {
@@ -59,7 +59,7 @@ func TestScenarioWithoutPages(t *testing.T) {
 			t.Fatal(err)
 		}
 		p := lesson.NewPlayer(new(sync.Mutex))
-		err = p.Play(t.Context(), s, func() (world.World, error) {
+		err = p.Play(t.Context(), s, func() (world.Backend, error) {
 			return virtual.New(virtual.Options{Regions: s.Regions})
 		})
 		if err != nil {
@@ -74,13 +74,13 @@ func TestScenarioWithoutPages(t *testing.T) {
 
 // heldBackend responds to a request only once release is closed.
 type heldBackend struct {
-	world.World
+	world.Backend
 	release chan struct{}
 }
 
 func (b heldBackend) Call(ctx context.Context, c world.Call) (world.Response, error) {
 	<-b.release
-	return b.World.Call(ctx, c)
+	return b.Backend.Call(ctx, c)
 }
 
 func TestStateNamesTheWaitingRequest(t *testing.T) {
@@ -91,7 +91,7 @@ func TestStateNamesTheWaitingRequest(t *testing.T) {
 		}
 		release := make(chan struct{})
 		p := lesson.NewPlayer(new(sync.Mutex))
-		err = p.Play(t.Context(), s, func() (world.World, error) {
+		err = p.Play(t.Context(), s, func() (world.Backend, error) {
 			w, err := virtual.New(virtual.Options{Regions: s.Regions})
 			return heldBackend{w, release}, err
 		})

@@ -41,7 +41,7 @@ func TestEveryScenarioIsFeaturedOrHasOneTopic(t *testing.T) {
 }
 
 // awsLike is a backend that reports the lag profile of the README's cluster.
-type awsLike struct{ world.World }
+type awsLike struct{ world.Backend }
 
 func (awsLike) LagProfile() (lagprofile.Profile, error) { return lagprofile.Preset("aws-like") }
 
@@ -58,7 +58,7 @@ func TestOffersUnderLag(t *testing.T) {
 	type traits struct{ Runs, Narrated, LagBlocks bool }
 	got := map[string]traits{}
 	for _, o := range offers {
-		got[o.Name] = traits{o.Unable == "", o.Narrated, o.LagBlocks}
+		got[o.Name] = traits{o.SkipReason == "", o.Narrated, o.LagBlocks}
 	}
 	for name, want := range map[string]traits{
 		"rolling-restart":           {Runs: true, Narrated: true},

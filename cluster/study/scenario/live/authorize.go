@@ -7,6 +7,8 @@ import (
 )
 
 // Authorize has the named Region authorize a request without running it.
-func (w *Backend) Authorize(ctx context.Context, region string, q adminapi.Question) (adminapi.ExplainResponse, error) {
+func (w *Backend) Authorize(
+	ctx context.Context, region string, q adminapi.AuthQuery,
+) (adminapi.ExplainResponse, error) {
 	return w.c.Client().Explain(ctx, region, q)
 }

@@ -33,7 +33,7 @@ const (
 	closeTimeout   = time.Minute
 )
 
-// Backend implements world.World on a cluster of real nodes.
+// Backend implements world.Backend on a cluster of real nodes.
 type Backend struct {
 	c          *operate.Cluster
 	name       string
@@ -61,7 +61,7 @@ type roleFault struct {
 	roles map[string][]string // the nodes that its roles meant
 }
 
-var _ world.World = (*Backend)(nil)
+var _ world.Backend = (*Backend)(nil)
 
 // Running returns a backend for a running cluster. If fencing is true, scenarios may declare
 // Regions permanently lost, which affects every key in the cluster.
@@ -82,10 +82,10 @@ func Running(c *operate.Cluster, fencing bool) *Backend {
 	}
 }
 
-// Name returns the backend's name for the --world flag. It implements world.World.
+// Name returns the backend's name for the --world flag. It implements world.Backend.
 func (w *Backend) Name() string { return w.name }
 
-// Regions returns the Region names in configuration order. It implements world.World.
+// Regions returns the Region names in configuration order. It implements world.Backend.
 func (w *Backend) Regions() []string { return w.file.Names() }
 
 // Address returns the base URL of the cluster's gateway.
@@ -102,7 +102,7 @@ func (w *Backend) FaultTimeline(ctx context.Context) ([]timeline.Fault, error) {
 	return timeline.FaultsOf(history.SinceReset(), w.c.Client().RegionClock(history)), err
 }
 
-// Nodes returns the names of a Region's nodes. It implements world.World.
+// Nodes returns the names of a Region's nodes. It implements world.Backend.
 func (w *Backend) Nodes(region string) (names []string) {
 	r, ok := w.file.Region(region)
 	if !ok {
@@ -115,7 +115,7 @@ func (w *Backend) Nodes(region string) (names []string) {
 }
 
 // Supports reports whether the backend supports a feature, with an error if it does not. It implements
-// world.World.
+// world.Backend.
 func (w *Backend) Supports(f world.Feature) error {
 	if f == world.IAMRoles {
 		return fmt.Errorf("%w %s: real nodes need the role's credentials; use --world sim", world.ErrUnsupported, f)
@@ -124,14 +124,14 @@ func (w *Backend) Supports(f world.Feature) error {
 		return fmt.Errorf("%w %s: fencing permanently affects every key in the cluster; pass --fencing to allow it",
 			world.ErrUnsupported, f)
 	}
-	if p, _ := process.Supervisor(w.c.Dir).Find(); p.Shared && f == world.ProcessPauses {
+	if p, _ := process.Supervisor(w.c.Dir).Find(); p.WholeCluster && f == world.ProcessPauses {
 		return fmt.Errorf("%w %s: all nodes share one process; use `meridian up` to run each node in its own process, "+
 			"and pass --world cluster", world.ErrUnsupported, f)
 	}
 	return nil
 }
 
-// Fault injects a network fault. It implements world.World.
+// Fault injects a network fault. It implements world.Backend.
 func (w *Backend) Fault(ctx context.Context, f world.Fault) error {
 	ends, err := faultspec.Expand(ctx, f.From, f.To, w.Resolve)
 	if err != nil {
@@ -158,7 +158,7 @@ func (w *Backend) Fault(ctx context.Context, f world.Fault) error {
 }
 
 // Heal removes the network faults between a and b, or all of them if both are empty. It implements
-// world.World.
+// world.Backend.
 func (w *Backend) Heal(ctx context.Context, a, b string) error {
 	if a == "" && b == "" {
 		clear(w.roleFaults)
@@ -193,7 +193,7 @@ func (w *Backend) removeRules(ctx context.Context, rules []fault.Rule) error {
 	})
 }
 
-// WipeBroker implements world.World by briefly dropping all cross-Region messages.
+// WipeBroker implements world.Backend by briefly dropping all cross-Region messages.
 func (w *Backend) WipeBroker(ctx context.Context) error {
 	regions := w.Regions()
 	var rules []fault.Rule
@@ -214,7 +214,7 @@ func (w *Backend) WipeBroker(ctx context.Context) error {
 	return err
 }
 
-// Act kills, stops, starts, restarts, pauses or resumes the target nodes. It implements world.World.
+// Act kills, stops, starts, restarts, pauses or resumes the target nodes. It implements world.Backend.
 func (w *Backend) Act(ctx context.Context, act world.Act, targets ...string) error {
 	var nodes []string
 	for _, target := range targets {
@@ -265,26 +265,26 @@ func (w *Backend) setStopped(nodes []string, stopped bool) {
 	}
 }
 
-// Advance moves every Region's clock forward by d. It implements world.World.
+// Advance moves every Region's clock forward by d. It implements world.Backend.
 func (w *Backend) Advance(ctx context.Context, d time.Duration) error {
 	if err := w.checkAdvance(ctx, d); err != nil {
 		return err
 	}
 	err := w.c.AdvanceClock(ctx, d, func(view.DueEvent) error { return nil })
-	if errors.Is(err, operate.ErrAway) { // scenarios may advance the clock while a Region is down
+	if errors.Is(err, operate.ErrRegionUnreachable) { // scenarios may advance the clock while a Region is down
 		return nil
 	}
 	return err
 }
 
 // Proxy changes the settings of the external key store (XKS) proxy for host. It implements
-// world.World.
+// world.Backend.
 func (w *Backend) Proxy(_ context.Context, host string, change func(*xksproxy.Settings) error) error {
 	return w.proxies.Change(host, change)
 }
 
 // PendingKeys counts the keys that a Region has yet to replicate, plus its links that are down. A link that the user
-// has partitioned counts only by its keys, because the scenario may not need it. It implements world.World.
+// has partitioned counts only by its keys, because the scenario may not need it. It implements world.Backend.
 func (w *Backend) PendingKeys(ctx context.Context, region string) (pending int, err error) {
 	lags, unreachable := w.c.Client().Lag(ctx)
 	if slices.Contains(unreachable, region) {
@@ -302,13 +302,13 @@ func (w *Backend) PendingKeys(ctx context.Context, region string) (pending int, 
 	return pending, nil
 }
 
-// RunInterval lets the backend run for one polling interval. It implements world.World.
+// RunInterval lets the backend run for one polling interval. It implements world.Backend.
 func (w *Backend) RunInterval(ctx context.Context) error { return wake.Sleep(ctx, pollInterval) }
 
-// Now returns the time elapsed since the backend started. It implements world.World.
+// Now returns the time elapsed since the backend started. It implements world.Backend.
 func (w *Backend) Now() time.Duration { return time.Since(w.start) }
 
-// Meanwhile calls f repeatedly in the background until stop is called. It implements world.World.
+// Meanwhile calls f repeatedly in the background until stop is called. It implements world.Backend.
 func (w *Backend) Meanwhile(ctx context.Context, f func(context.Context)) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	var wg sync.WaitGroup
@@ -345,7 +345,7 @@ func (w *Backend) restartNodes(ctx context.Context) error {
 	return w.c.Start(ctx, slices.Sorted(slices.Values(w.stoppedNodes))...)
 }
 
-// Close implements world.World.
+// Close implements world.Backend.
 func (w *Backend) Close() error {
 	ctx, cancel := context.WithTimeout(context.Background(), closeTimeout)
 	defer cancel()

@@ -11,14 +11,14 @@ import (
 	"github.com/meridian-kms/meridian/region/adminapi"
 )
 
-// FenceLost makes the other Regions treat a Region as permanently lost. It implements world.World.
+// FenceLost makes the other Regions treat a Region as permanently lost. It implements world.Backend.
 func (w *Backend) FenceLost(ctx context.Context, region string, force bool) error {
 	_, err := w.c.FenceLost(ctx, region, operate.FenceOptions{Force: force})
 	return asRejection(err)
 }
 
 // ForcePromote makes a replica key the primary without the old primary's agreement. It implements
-// world.World.
+// world.Backend.
 func (w *Backend) ForcePromote(ctx context.Context, account, key, region string, force bool) error {
 	_, err := w.c.ForcePromote(ctx, client.KeyName{ID: key, Account: account}, region, force)
 	return asRejection(err)
@@ -27,7 +27,7 @@ func (w *Backend) ForcePromote(ctx context.Context, account, key, region string,
 // asRejection converts the cluster's rejection of an operator command to a *world.RejectedError.
 // Other errors are returned unchanged.
 func asRejection(err error) error {
-	var fault *adminapi.Fault
+	var fault *adminapi.APIError
 	if errors.As(err, &fault) || errors.Is(err, operate.ErrNotLost) {
 		return &world.RejectedError{Reason: err.Error()}
 	}

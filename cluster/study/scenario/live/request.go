@@ -15,7 +15,7 @@ import (
 // maxResponseBytes limits how much of a response body is read.
 const maxResponseBytes = 4 << 20
 
-// Call implements world.World. It sends a SigV4-signed HTTP request to the cluster's gateway, or
+// Call implements world.Backend. It sends a SigV4-signed HTTP request to the cluster's gateway, or
 // directly to c.Node if that is set. A network failure, or a role during an election, is returned as a
 // response with the code Unavailable, and is an error only if ctx is done.
 func (w *Backend) Call(ctx context.Context, c world.Call) (world.Response, error) {

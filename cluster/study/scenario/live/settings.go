@@ -42,7 +42,7 @@ func (w *Backend) LagProfile() (lagprofile.Profile, error) {
 	return settings.Lag, err
 }
 
-// SetLag activates a profile of replication delays. It implements world.World.
+// SetLag activates a profile of replication delays. It implements world.Backend.
 func (w *Backend) SetLag(ctx context.Context, p lagprofile.Profile) error {
 	// Record only a profile that will be stored. Otherwise Close would take the previous one for the user's.
 	if err := errors.Join(w.c.CheckLag(&p), p.Validate()); err != nil {
@@ -56,7 +56,7 @@ func (w *Backend) SetLag(ctx context.Context, p lagprofile.Profile) error {
 	})
 }
 
-// PauseSync pauses or resumes replication to and from a Region. It implements world.World.
+// PauseSync pauses or resumes replication to and from a Region. It implements world.Backend.
 func (w *Backend) PauseSync(ctx context.Context, region string, paused bool) error {
 	settings, err := w.c.Client().ReplicationSettings()
 	if err != nil {

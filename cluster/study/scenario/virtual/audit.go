@@ -40,7 +40,7 @@ func (n *node) auditRecorder() func(audit.Call) {
 // Explain reports whether a principal may perform an action on a key in the named Region, and why.
 // If q specifies a log position or time, Explain evaluates the Region's state at that point.
 func (w *Backend) Explain(
-	_ context.Context, name string, q adminapi.Question,
+	_ context.Context, name string, q adminapi.AuthQuery,
 ) (out adminapi.ExplainResponse, err error) {
 	s := w.region(name)
 	if s == nil || s.leader() == nil {
@@ -65,7 +65,7 @@ func (w *Backend) Explain(
 }
 
 // Authorize has the named Region authorize a request without running it.
-func (w *Backend) Authorize(ctx context.Context, name string, q adminapi.Question) (adminapi.ExplainResponse, error) {
+func (w *Backend) Authorize(ctx context.Context, name string, q adminapi.AuthQuery) (adminapi.ExplainResponse, error) {
 	return w.Explain(ctx, name, q)
 }
 

@@ -14,7 +14,7 @@ const (
 	maxDrain     = 10 * time.Minute
 )
 
-// Advance implements world.World. It jumps to the earliest deadline in any Region, runs the work
+// Advance implements world.Backend. It jumps to the earliest deadline in any Region, runs the work
 // that is due, lets replication finish, and repeats.
 func (w *Backend) Advance(ctx context.Context, d time.Duration) error {
 	w.drain(ctx)
@@ -81,7 +81,7 @@ func (s *simRegion) replicating() bool {
 	}
 	for _, lag := range (relayNotifier{leader}).Lag() {
 		peer := s.backend.region(lag.To).leader()
-		if peer == nil || lag.Paused || lag.PendingKeys <= lag.DelayedKeys+lag.SaidKeys {
+		if peer == nil || lag.Paused || lag.PendingKeys <= lag.DelayedKeys+lag.AckedKeys {
 			continue
 		}
 		out, back := s.backend.link(leader.name, peer.name), s.backend.link(peer.name, leader.name)

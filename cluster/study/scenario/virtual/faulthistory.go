@@ -12,7 +12,7 @@ import (
 	"github.com/meridian-kms/meridian/region/peer/fault"
 )
 
-// faultHistory records when faults began and ended, for the timeline of a run with Options.Remember.
+// faultHistory records when faults began and ended, for the timeline of a run with Options.BufferEvents.
 type faultHistory struct {
 	faults  []timeline.Fault
 	active  map[string]activeEntry // by the fault's text
@@ -24,14 +24,14 @@ type activeEntry struct {
 	endText string
 }
 
-// FaultTimeline returns the faults so far. It returns none without Options.Remember.
+// FaultTimeline returns the faults so far. It returns none without Options.BufferEvents.
 func (w *Backend) FaultTimeline(context.Context) ([]timeline.Fault, error) {
 	return w.history.faults, nil
 }
 
 // recordFaults updates the history after a change of the faults, nodes or replication settings.
 func (w *Backend) recordFaults() {
-	if !w.options.Remember {
+	if !w.options.BufferEvents {
 		return
 	}
 	h := &w.history

@@ -54,7 +54,7 @@ func (r *iamRoles) credentials(partition string) func(string, string, time.Time)
 	development := sigv4.Development(partition)
 	return func(accessKeyID, token string, now time.Time) (sigv4.Credential, error) {
 		caller := r.callers[accessKeyID]
-		if caller == nil || token != "" || !strings.HasPrefix(caller.Who.ARN, "arn:"+partition+":") {
+		if caller == nil || token != "" || !strings.HasPrefix(caller.Attrs.ARN, "arn:"+partition+":") {
 			return development(accessKeyID, token, now)
 		}
 		return sigv4.Credential{Secret: sigv4.DevelopmentSecret, Principal: caller.Principal(), Identity: caller}, nil

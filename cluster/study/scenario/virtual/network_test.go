@@ -80,7 +80,7 @@ func TestDropAffectsPrecheck(t *testing.T) {
 		t.Fatal(err)
 	}
 	sender := relayNotifier{w.region("us-east-1").leader()}
-	agreed, rejection := sender.Consent(t.Context(), "eu-west-1", replication.ConsentRequest{})
+	agreed, rejection := sender.Precheck(t.Context(), "eu-west-1", replication.PrecheckRequest{})
 	if agreed || rejection != nil {
 		t.Errorf("got a response: agreed %v, error %v", agreed, rejection)
 	}

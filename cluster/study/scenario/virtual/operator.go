@@ -13,7 +13,7 @@ import (
 	"github.com/meridian-kms/meridian/region/customstore/xksproxy"
 )
 
-// FenceLost implements world.World. Every other Region that has a leader records that the given
+// FenceLost implements world.Backend. Every other Region that has a leader records that the given
 // Region is permanently lost.
 func (w *Backend) FenceLost(ctx context.Context, region string, force bool) error {
 	lost := w.region(region)
@@ -34,7 +34,7 @@ func (w *Backend) FenceLost(ctx context.Context, region string, force bool) erro
 }
 
 // ForcePromote makes a replica key the primary without the old primary's agreement. It implements
-// world.World.
+// world.Backend.
 func (w *Backend) ForcePromote(ctx context.Context, account, key, region string, force bool) error {
 	s := w.region(region)
 	if s == nil || s.leader() == nil {
@@ -74,7 +74,7 @@ func asRejection(err error) error {
 }
 
 // Proxy changes the settings of the external key store (XKS) proxy for host. It implements
-// world.World.
+// world.Backend.
 func (w *Backend) Proxy(_ context.Context, host string, change func(*xksproxy.Settings) error) error {
 	return w.proxies.Change(host, change)
 }

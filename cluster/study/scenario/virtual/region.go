@@ -29,7 +29,7 @@ type simRegion struct {
 	group     *memlog.Group
 	verifier  *sigv4.Verifier
 	signers   map[string]*sigv4.Signer // by access key ID
-	loggedSeq uint64                   // sequence number of the last record passed to Options.Logged
+	loggedSeq uint64                   // sequence number of the last record passed to Options.OnLogRecord
 	nodes     []*node
 	relayDriver
 
@@ -87,7 +87,7 @@ func newSimRegion(w *Backend, name string, ring *keyring.Ring) *simRegion {
 				const wholeStateReplaced = false
 				n.core.OnApply(changedRows, erasedWrappingKeys, record.At, wholeStateReplaced)
 			}
-			if logged := w.options.Logged; logged != nil && seq > s.loggedSeq { // once per Region, not per node
+			if logged := w.options.OnLogRecord; logged != nil && seq > s.loggedSeq { // once per Region, not per node
 				s.loggedSeq = seq
 				logged(name, seq, record)
 			}
@@ -130,13 +130,13 @@ func (n *node) boot() {
 		Primitives:  builtin.Set(),
 		Generator:   s.backend.options.Generator,
 		Random:      s.backend.ids,
-		DrawID:      s.backend.generateID,
+		GenerateID:  s.backend.generateID,
 		Wall:        s.backend.wall,
 		Logger:      slog.New(slog.DiscardHandler),
-		Record:      audit,
+		Audit:       audit,
 		KeyManagers: s.backend.keyManager,
 		Replication: &s.backend.settings,
-		Able: func(context.Context) (uint32, error) { // the highest feature level that all nodes support
+		SupportedLevel: func(context.Context) (uint32, error) { // the highest feature level that all nodes support
 			return keyengine.FeatureLevel, nil
 		},
 		NewRelay: func(source replication.Region) region.Relay {
@@ -194,7 +194,7 @@ func (s *simRegion) flushUsage(ctx context.Context) {
 	}
 }
 
-// Act kills, stops, starts, restarts, pauses or resumes the target nodes. It implements world.World.
+// Act kills, stops, starts, restarts, pauses or resumes the target nodes. It implements world.Backend.
 func (w *Backend) Act(ctx context.Context, act world.Act, targets ...string) error {
 	var nodes []*node
 	for _, target := range targets {

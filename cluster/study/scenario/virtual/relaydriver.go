@@ -61,13 +61,13 @@ func (s *simRegion) driveRelay(ctx context.Context, events ...relay.Event) {
 		for _, m := range work.Messages {
 			s.send(leader, m)
 		}
-		for _, a := range work.Answers {
+		for _, a := range work.Responses {
 			s.respond(leader, a)
 		}
 		// If a peer has seen this Region in a later recovery epoch than its own, the Region has lost part of
 		// its log and must start recovery.
-		if laterEpoch := work.Outlived; laterEpoch > 0 {
-			_ = leader.repl.Outlived(ctx, laterEpoch) // the relay retries after an error
+		if laterEpoch := work.LaterLife; laterEpoch > 0 {
+			_ = leader.repl.StartRecovery(ctx, laterEpoch) // the relay retries after an error
 		}
 		for _, p := range work.Proposals { // updates from other Regions, to be written to this Region's log
 			materials, wrapped := s.wrap(leader, p) // encrypt received key material for storage here
@@ -102,10 +102,10 @@ func (s *simRegion) send(l *node, m *relay.Message) {
 	switch body := m.Body.(type) {
 	case *family.ReceiveRecord:
 		s.noteUse(p.dst)
-		m.Body, m.Secrets = s.attachMaterial(l, body)
+		m.Body, m.Rewrapped = s.attachMaterial(l, body)
 	case *family.ReceiveStatus:
 		status := *body
-		status.Carried, m.Secrets = s.unwrap(l, m.Ref, body.Carried)
+		status.Materials, m.Rewrapped = s.unwrap(l, m.Ref, body.Materials)
 		m.Body = &status
 	case relay.Compare:
 		p.entries = s.entries(l, m.To)
@@ -115,12 +115,12 @@ func (s *simRegion) send(l *node, m *relay.Message) {
 }
 
 // respond sends the relay's response to the requesting Region under the original message ID.
-func (s *simRegion) respond(l *node, a *relay.Answer) {
+func (s *simRegion) respond(l *node, a *relay.Response) {
 	q := s.inbound[a.ID]
 	delete(s.inbound, a.ID)
 	a.ID = q.id
 	if a.Record != nil {
-		a.Record, a.Secrets = s.attachMaterial(l, a.Record)
+		a.Record, a.Rewrapped = s.attachMaterial(l, a.Record)
 	}
 	s.backend.enqueue(packet{src: s, dst: q.from, event: a})
 }
@@ -130,12 +130,13 @@ func (s *simRegion) respond(l *node, a *relay.Answer) {
 func (s *simRegion) attachMaterial(l *node, r *family.ReceiveRecord) (*family.ReceiveRecord, keyMaterials) {
 	record := *r
 	var unwrapped keyMaterials
-	record.Carried, unwrapped = s.unwrap(l, keyengine.Ref{Account: r.Record.Account, KeyID: r.Record.KeyID}, r.Carried)
+	ref := keyengine.Ref{Account: r.Record.Account, KeyID: r.Record.KeyID}
+	record.Materials, unwrapped = s.unwrap(l, ref, r.Materials)
 	return &record, unwrapped
 }
 
 // receive passes a packet from another Region to the leader's relay, the state machine of cross-Region
-// replication. A packet is a request (relay.Message) or the response to one (relay.Answer).
+// replication. A packet is a request (relay.Message) or the response to one (relay.Response).
 //
 // For anti-entropy, a Compare request and its response carry summaries (p.entries) of the keys that the two
 // Regions share. receive compares those itself and gives the relay only the keys that differ.
@@ -145,7 +146,7 @@ func (s *simRegion) receive(ctx context.Context, p packet) {
 		mismatch.Families = s.compareEntries(p.src.name, p.entries)
 	}
 	switch e := p.event.(type) {
-	case *relay.Answer:
+	case *relay.Response:
 		s.driveRelay(ctx, mismatch, e)
 	case *relay.Message:
 		if _, ok := e.Body.(relay.Compare); ok {
@@ -170,7 +171,7 @@ func (s *simRegion) sendSummaries(peer *simRegion, requestID uint64) {
 	leader := s.leader()
 	s.backend.enqueue(packet{
 		src: s, dst: peer, entries: s.entries(leader, peer.name),
-		event: &relay.Answer{From: s.name, To: peer.name, Life: leader.repl.Life(), ID: requestID},
+		event: &relay.Response{From: s.name, To: peer.name, Life: leader.repl.Life(), ID: requestID},
 	})
 }
 
@@ -221,8 +222,8 @@ func (s *simRegion) wrap(l *node, p *relay.Proposal) (materials []keyengine.NewM
 	if r, ok := p.Command.(family.ReceiveRecord); ok {
 		spec = r.Record.Spec
 	}
-	received, _ := p.Secrets.(keyMaterials)
-	for _, id := range p.Carried() {
+	received, _ := p.Rewrapped.(keyMaterials)
+	for _, id := range p.MaterialIDs() {
 		m, ok := received[id]
 		if !ok || slices.Contains(local.Held, id) {
 			continue

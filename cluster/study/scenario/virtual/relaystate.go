@@ -68,11 +68,11 @@ func (a relayState) Levels(of string) (own, other uint32) {
 	return own, other
 }
 
-// Refusal returns why this Region rejects the replica or primary role that r assigns to it, or ""
+// RejectReason returns why this Region rejects the replica or primary role that r assigns to it, or ""
 // if it accepts. It implements relay.State.
-func (a relayState) Refusal(r *family.Record) (reason string, retryable bool) {
+func (a relayState) RejectReason(r *family.Record) (reason string, retryable bool) {
 	local := a.family(keyengine.Ref{Account: r.Account, KeyID: r.KeyID})
-	p, needsCheck := replication.ConsentNeeded(a.simRegion.name, local, r)
+	p, needsCheck := replication.PrecheckNeeded(a.simRegion.name, local, r)
 	if !needsCheck {
 		return "", false
 	}
@@ -87,14 +87,14 @@ func (a relayState) Refusal(r *family.Record) (reason string, retryable bool) {
 // relay.State.
 func (a relayState) Now() int64 { return a.repl.Now() }
 
-// Dues returns when the simulated replication delays allow a key's updates to be sent. It
+// DueTimes returns when the simulated replication delays allow a key's updates to be sent. It
 // implements relay.State.
-func (a relayState) Dues(ref keyengine.Ref, to string, c relay.Confirmed) relay.Dues {
+func (a relayState) DueTimes(ref keyengine.Ref, to string, c relay.AckedStatus) relay.DueTimes {
 	profile := a.backend.settings.Current().Lag
 	if profile.Instant() {
-		return relay.Dues{}
+		return relay.DueTimes{}
 	}
-	return a.dates.Dues(&profile, a.simRegion.name, ref, a.family(ref), to, c, a.repl.Now())
+	return a.dates.DueTimes(&profile, a.simRegion.name, ref, a.family(ref), to, c, a.repl.Now())
 }
 
 // Paused reports whether replication with a peer Region is paused. It implements relay.State.
@@ -129,11 +129,11 @@ func (r relayNotifier) TimeMoved() { r.region.settingsChanged = true }
 // region.Relay.
 func (r relayNotifier) LevelRaised() { r.region.settingsChanged = true }
 
-// Consent implements region.Relay: it asks Region dst in advance whether it would accept a new
+// Precheck implements region.Relay: it asks Region dst in advance whether it would accept a new
 // replica or the primary role. It fails open: if dst is unreachable or too slow, the request
 // proceeds.
-func (r relayNotifier) Consent(
-	ctx context.Context, dst string, pre replication.ConsentRequest,
+func (r relayNotifier) Precheck(
+	ctx context.Context, dst string, pre replication.PrecheckRequest,
 ) (agreed bool, fault *kmsapi.Error) {
 	w, src := r.region.backend, r.region.name
 	other := w.region(dst)
@@ -176,7 +176,7 @@ func (r relayNotifier) Lag() []relay.Lag {
 }
 
 // PendingKeys counts the keys that a Region has yet to replicate, plus its links that are down. It
-// implements world.World.
+// implements world.Backend.
 func (w *Backend) PendingKeys(ctx context.Context, region string) (pending int, err error) {
 	s := w.region(region)
 	if s == nil || s.leader() == nil {

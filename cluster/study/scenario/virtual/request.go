@@ -29,7 +29,7 @@ const (
 	readyInMinority = 2 * time.Second
 )
 
-// Call implements world.World. It signs the request and passes it to a node's production API
+// Call implements world.Backend. It signs the request and passes it to a node's production API
 // handler.
 func (w *Backend) Call(ctx context.Context, c world.Call) (world.Response, error) {
 	s := w.region(c.Region)

@@ -12,12 +12,12 @@ import (
 // This file implements the replication settings. The relay applies the lag profile's delays. While
 // replication is paused, the relay sends nothing and the simulated network drops arriving packets.
 
-// SetLag activates a profile of replication delays. It implements world.World.
+// SetLag activates a profile of replication delays. It implements world.Backend.
 func (w *Backend) SetLag(_ context.Context, p lagprofile.Profile) error {
 	return w.updateSettings(func(d *replication.Settings) { d.Lag = p })
 }
 
-// PauseSync pauses or resumes replication to and from a Region. It implements world.World.
+// PauseSync pauses or resumes replication to and from a Region. It implements world.Backend.
 func (w *Backend) PauseSync(_ context.Context, region string, paused bool) error {
 	regions := []string{region}
 	if region == "" {

@@ -19,7 +19,7 @@ func (w *Backend) Status(context.Context) (view.Status, error) {
 		SupervisorPID:      1,
 		GatewayPID:         1,
 		Faults:             []fault.Rule{},
-		Waiting:            view.Lags{}, // the links between Regions that have keys to replicate
+		PendingLinks:       view.Lags{}, // the links between Regions that have keys to replicate
 	}
 	settings := w.settings.Current()
 	s.LagProfile, s.SyncPaused = settings.Lag.Name, settings.Paused
@@ -33,7 +33,7 @@ func (w *Backend) Status(context.Context) (view.Status, error) {
 			region.Leader = leader.name
 			for _, link := range (relayNotifier{leader}).Lag() { // the replication backlog for each other Region
 				if link.PendingKeys > 0 {
-					s.Waiting = append(s.Waiting, link)
+					s.PendingLinks = append(s.PendingLinks, link)
 				}
 			}
 		}

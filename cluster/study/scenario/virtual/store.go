@@ -143,9 +143,9 @@ func (s *store) Time() int64 { return s.at }
 // Life implements region.Store. It is always 1, because a simulated Region never loses its log.
 func (s *store) Life() uint64 { return 1 }
 
-// Born returns the timestamp of the first log record, in Unix milliseconds. It implements
+// CreatedAt returns the timestamp of the first log record, in Unix milliseconds. It implements
 // region.Store.
-func (s *store) Born() int64 { return s.createdAt }
+func (s *store) CreatedAt() int64 { return s.createdAt }
 
 var errNoSnapshots = errors.New("the in-memory store does not support snapshots")
 

@@ -42,11 +42,11 @@ type Options struct {
 	Regions []string
 	Nodes   int           // nodes per Region; 0 means 1
 	Latency time.Duration // one-way delay between Regions; 0 means 40 ms
-	// Logged, if not nil, is called once per log record, when the first node of its Region applies
+	// OnLogRecord, if not nil, is called once per log record, when the first node of its Region applies
 	// it.
-	Logged func(region string, seq uint64, record *eventlog.Record)
-	// Remember buffers all events for [Backend.Events]. It overrides OnLogRecord.
-	Remember bool
+	OnLogRecord func(region string, seq uint64, record *eventlog.Record)
+	// BufferEvents buffers all events for [Backend.Events]. It overrides OnLogRecord.
+	BufferEvents bool
 	// OnAuditLines, if not nil, receives each request's audit log lines in the format that real nodes
 	// write.
 	OnAuditLines func(line []byte)
@@ -54,7 +54,7 @@ type Options struct {
 	Generator region.Generator
 }
 
-// Backend implements world.World as a deterministic simulation in virtual time.
+// Backend implements world.Backend as a deterministic simulation in virtual time.
 type Backend struct {
 	options    Options
 	regions    []*simRegion
@@ -73,14 +73,14 @@ type Backend struct {
 	inCallback bool
 	proxies    *xksproxy.Memory
 	iam        iamRoles
-	events     *timeline.Merger // nil unless Options.Remember is set
+	events     *timeline.Merger // nil unless Options.BufferEvents is set
 	history    faultHistory
 
 	real        realClock
 	connections map[regionPair]connection
 }
 
-var _ world.World = (*Backend)(nil)
+var _ world.Backend = (*Backend)(nil)
 
 // New creates a simulation and runs it until every Region has a leader and is connected to its
 // peers.
@@ -101,10 +101,10 @@ func New(o Options) (*Backend, error) {
 		connections: map[regionPair]connection{},
 		iam:         iamRoles{callers: map[string]*identity.Caller{}},
 	}
-	if o.Remember {
+	if o.BufferEvents {
 		w.events = timeline.New(o.Regions...)
 		w.history.lastSeq = map[string]uint64{}
-		w.options.Logged = func(region string, seq uint64, record *eventlog.Record) {
+		w.options.OnLogRecord = func(region string, seq uint64, record *eventlog.Record) {
 			w.history.lastSeq[region] = seq
 			for _, e := range adminapi.EventsOf(region, seq, record) {
 				w.events.Push(e)
@@ -129,7 +129,7 @@ func New(o Options) (*Backend, error) {
 }
 
 // Events calls visit for each event logged since the previous call. It does nothing unless
-// Options.Remember is set.
+// Options.BufferEvents is set.
 func (w *Backend) Events(_ context.Context, visit func(*timeline.Entry) error) error {
 	for w.events != nil {
 		e, ok := w.events.Next(timeline.WaitNone)
@@ -143,13 +143,13 @@ func (w *Backend) Events(_ context.Context, visit func(*timeline.Entry) error) e
 	return nil
 }
 
-// Name returns the backend's name for the --world flag. It implements world.World.
+// Name returns the backend's name for the --world flag. It implements world.Backend.
 func (w *Backend) Name() string { return "sim" }
 
-// Regions returns the Region names in configuration order. It implements world.World.
+// Regions returns the Region names in configuration order. It implements world.Backend.
 func (w *Backend) Regions() []string { return slices.Clone(w.options.Regions) }
 
-// Nodes returns the names of a Region's nodes. It implements world.World.
+// Nodes returns the names of a Region's nodes. It implements world.Backend.
 func (w *Backend) Nodes(region string) (names []string) {
 	if s := w.region(region); s != nil {
 		for _, n := range s.nodes {
@@ -159,7 +159,7 @@ func (w *Backend) Nodes(region string) (names []string) {
 	return names
 }
 
-// Supports implements world.World. The simulation supports every feature but Raft logs.
+// Supports implements world.Backend. The simulation supports every feature but Raft logs.
 func (*Backend) Supports(f world.Feature) error {
 	if f == world.RaftLogs {
 		return fmt.Errorf("%w %s, which only real nodes have: use `meridian up`", world.ErrUnsupported, f)
@@ -170,11 +170,11 @@ func (*Backend) Supports(f world.Feature) error {
 	return nil
 }
 
-// Close implements world.World. It stops the external key store proxies, the simulation's only
+// Close implements world.Backend. It stops the external key store proxies, the simulation's only
 // background work.
 func (w *Backend) Close() error { return w.proxies.Close() }
 
-// Now returns the time elapsed since the backend started. It implements world.World.
+// Now returns the time elapsed since the backend started. It implements world.Backend.
 func (w *Backend) Now() time.Duration { return w.time() - w.start }
 
 // time returns the virtual time since the simulation was created.
@@ -187,7 +187,7 @@ func (w *Backend) wall() time.Time { return epoch().Add(w.time()) }
 // all calls to Advance.
 func (w *Backend) RegionTime() int64 { return w.wall().UnixMilli() + w.offset }
 
-// RunInterval implements world.World by running one simulation tick.
+// RunInterval implements world.Backend by running one simulation tick.
 func (w *Backend) RunInterval(ctx context.Context) error {
 	w.tick(ctx)
 	return ctx.Err()
@@ -227,7 +227,7 @@ func (w *Backend) runCallbacks(ctx context.Context) {
 	}
 }
 
-// Meanwhile implements world.World. It calls f synchronously: immediately, on every tick, and once
+// Meanwhile implements world.Backend. It calls f synchronously: immediately, on every tick, and once
 // more in stop.
 func (w *Backend) Meanwhile(ctx context.Context, f func(context.Context)) (stop func()) {
 	p := &f
@@ -265,7 +265,7 @@ type activeFault struct {
 }
 
 // Fault injects a network fault. A Region elects a leader only once all links of a list have changed. It implements
-// world.World.
+// world.Backend.
 func (w *Backend) Fault(ctx context.Context, f world.Fault) error {
 	ends, err := faultspec.Expand(ctx, f.From, f.To, w.Resolve)
 	if err != nil {
@@ -292,7 +292,7 @@ func (w *Backend) Fault(ctx context.Context, f world.Fault) error {
 }
 
 // Heal removes the network faults between a and b, or all of them if both are empty. It implements
-// world.World.
+// world.Backend.
 func (w *Backend) Heal(ctx context.Context, a, b string) error {
 	// A role may have meant another node when the fault was injected.
 	hasSameNames := func(f activeFault) bool { return f.named == faultspec.Key(a, b) }
@@ -320,7 +320,7 @@ func (w *Backend) removeFaults(match func(activeFault) bool) {
 	}
 }
 
-// WipeBroker drops all messages in flight between Regions. It implements world.World.
+// WipeBroker drops all messages in flight between Regions. It implements world.Backend.
 func (w *Backend) WipeBroker(context.Context) error {
 	w.inFlight = nil
 	return nil

@@ -128,9 +128,9 @@ const (
 	IAMRoles          Feature = "send requests as an IAM role"
 )
 
-// World is what scenarios run on. A returned error means that the backend itself failed;
+// Backend is what scenarios run on. A returned error means that the backend itself failed;
 // KMS API errors are reported in the [Response].
-type World interface {
+type Backend interface {
 	// Name returns the backend's name as used by the --world flag.
 	Name() string
 	// Regions returns the Region names in configuration order. Nodes returns the names of one

@@ -16,13 +16,13 @@ import (
 	"github.com/meridian-kms/meridian/region/storage/statedb"
 )
 
-// ErrWrongRing is matched by the error of [Begin] when the key ring cannot decrypt the snapshot.
+// ErrWrongRing is matched by the error of [Prepare] when the key ring cannot decrypt the snapshot.
 var ErrWrongRing = errors.New("wrong key ring")
 
 const wrongRingAdvice = "name the key ring that was saved with this backup, or a later copy of it, with --keyring"
 
-// Begun describes the state from which a recovered or restored Region starts.
-type Begun struct {
+// Prepared describes the state from which a recovered or restored Region starts.
+type Prepared struct {
 	statedb.Rewritten
 	Life      uint64        // latest life in the snapshot; the new one must be greater
 	Ring      *keyring.Ring // the key ring of the new history
@@ -31,11 +31,11 @@ type Begun struct {
 	WrongLeaves map[uint64]keyengine.Ref
 }
 
-// Begin builds the state from which a recovered or restored Region starts. It rewrites the snapshot in, up to
+// Prepare builds the state from which a recovered or restored Region starts. It rewrites the snapshot in, up to
 // the restore point in o, to the file to, which must not exist. It leaves no file behind on failure. The result has
 // a copy (fork) of ring for the new Region.
 //
-// Begin unwraps every key material with ring, the key ring of the old history, and fails with [ErrWrongRing] if
+// Prepare unwraps every key material with ring, the key ring of the old history, and fails with [ErrWrongRing] if
 // one does not decrypt. Material whose wrapping key (leaf) the ring has destroyed was deleted after the snapshot
 // and is reported in Lost. So is material for which o.HasLeaf, if set, returns false.
 //
@@ -43,9 +43,9 @@ type Begun struct {
 // an unrelated ring would pass. In that case savedWith, the copy of cluster.json that was saved with ring,
 // decides whether the ring belongs to the snapshot's history. It is ignored if it is nil or describes another
 // ring.
-func Begin(
+func Prepare(
 	in io.Reader, to string, ring *keyring.Ring, o statedb.RewriteOptions, savedWith *layout.Cluster,
-) (b Begun, err error) {
+) (b Prepared, err error) {
 	out, err := os.OpenFile(to, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
 	if err != nil {
 		return b, err
@@ -94,15 +94,15 @@ type inspection struct {
 // observe returns o with hooks that fill in i, and that leave out the key material whose wrapping key
 // ring has destroyed. The hooks that o already has still run.
 func (i *inspection) observe(o statedb.RewriteOptions, ring *keyring.Ring) statedb.RewriteOptions {
-	wanted, inspect := o.Opens, o.Look
-	o.Opens = func(leaf uint64) bool {
+	wanted, inspect := o.HasLeaf, o.Inspect
+	o.HasLeaf = func(leaf uint64) bool {
 		held := ring.HasLeaf(leaf) && (wanted == nil || wanted(leaf))
 		if !held {
 			i.dropped++
 		}
 		return held
 	}
-	o.Look = func(r rows.Reader) {
+	o.Inspect = func(r rows.Reader) {
 		v := keyengine.NewView(r, keyengine.Place{})
 		i.life, i.nextLeaf = v.Life(), v.NextLeaf()
 		i.check = region.CheckRing(r, ring)
@@ -118,7 +118,7 @@ func (i *inspection) observe(o statedb.RewriteOptions, ring *keyring.Ring) state
 
 // acceptRing returns an error unless ring belongs to the snapshot, judging by how much of the
 // snapshot's key material it unwrapped.
-func (b Begun) acceptRing(ring *keyring.Ring, check region.RingCheck, savedWith *layout.Cluster) error {
+func (b Prepared) acceptRing(ring *keyring.Ring, check region.RingCheck, savedWith *layout.Cluster) error {
 	name := b.From.Region
 	switch {
 	case ring.Region() != name:
@@ -139,7 +139,7 @@ func (b Begun) acceptRing(ring *keyring.Ring, check region.RingCheck, savedWith 
 // fromOtherHistory reports whether c, the cluster.json saved with ring, shows that the ring does
 // not match the snapshot. That is the case if the ring was copied in an earlier life
 // than the snapshot, or in a later one and the Region's ring has been replaced.
-func (b Begun) fromOtherHistory(ring *keyring.Ring, c *layout.Cluster) bool {
+func (b Prepared) fromOtherHistory(ring *keyring.Ring, c *layout.Cluster) bool {
 	if c == nil || c.ID != ring.ClusterID() {
 		return false
 	}

@@ -70,7 +70,7 @@ func TestBeginChecksRing(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			dir := t.TempDir()
-			b, err := rebirth.Begin(bytes.NewReader(backup.Bytes()), filepath.Join(dir, "state"), c.ring, statedb.RewriteOptions{Domain: rebirth.Domain(east)}, c.savedWith)
+			b, err := rebirth.Prepare(bytes.NewReader(backup.Bytes()), filepath.Join(dir, "state"), c.ring, statedb.RewriteOptions{Domain: rebirth.Domain(east)}, c.savedWith)
 			if c.wrong {
 				if left := must(os.ReadDir(dir)); !errors.Is(err, rebirth.ErrWrongRing) || len(left) > 0 {
 					t.Errorf("got error %v and files %v, want ErrWrongRing and no files", err, left)

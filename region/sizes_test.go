@@ -47,7 +47,7 @@ func TestSizes(t *testing.T) {
 		return // replaying the log of a million keys takes minutes
 	}
 	report, err := statedb.Verify(nil, filepath.Join(dir, "state"), region.Domain{Place: place}, nil)
-	if err != nil || !report.OK() {
+	if err != nil || len(report.Problems) > 0 {
 		t.Errorf("state does not match its log: %+v, %v", report, err)
 	}
 }

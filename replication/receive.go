@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/meridian-kms/meridian/internal/panics"
+	"github.com/meridian-kms/meridian/internal/truncate"
 	"github.com/meridian-kms/meridian/internal/tuning"
 	"github.com/meridian-kms/meridian/keyengine"
 	"github.com/meridian-kms/meridian/keyengine/canonical"
@@ -52,7 +53,7 @@ func (s *session) handle(ctx context.Context, src string, kind Kind, raw []byte)
 }
 
 func rejection(reason string) *ResponseBody {
-	return &ResponseBody{Code: CodeRejected, Reason: truncate(reason)}
+	return &ResponseBody{Code: CodeRejected, Reason: truncate.Bytes(reason, maxText, "")}
 }
 
 // verifyAndServe authenticates a request, serves it and returns the response.

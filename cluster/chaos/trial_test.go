@@ -67,7 +67,7 @@ func (x trial) play(t *testing.T) (report *chaos.Report) {
 			disk, dir := c.Machines.State(name)
 			place := keyengine.Place{Partition: arn.PartitionOf(layout.RegionOf(name)), Region: layout.RegionOf(name)}
 			found, err := statedb.Verify(disk, dir, region.Domain{Place: place}, nil)
-			if err != nil || !found.OK() {
+			if err != nil || len(found.Problems) > 0 {
 				t.Errorf("replaying the event log of %s does not reproduce its state: %v, %q",
 					name, err, found.Problems)
 			}

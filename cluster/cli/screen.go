@@ -9,8 +9,8 @@ import (
 
 	"golang.org/x/term"
 
-	"github.com/meridian-kms/meridian/cluster/internal/view"
 	"github.com/meridian-kms/meridian/internal/escape"
+	"github.com/meridian-kms/meridian/internal/truncate"
 )
 
 // screen is a full-screen terminal view that is redrawn in place, like watch(1). It is also an
@@ -82,7 +82,7 @@ func (s *screen) draw() {
 		lines = append([]string{"…"}, lines[len(lines)-maxLines+1:]...)
 	}
 	for i, line := range lines {
-		lines[i] = view.Truncate(escape.Text(line), width) + "\x1b[K"
+		lines[i] = truncate.Columns(escape.Text(line), width) + "\x1b[K"
 	}
 	if page := "\x1b[H" + strings.Join(lines, "\r\n") + "\r\n\x1b[J"; page != s.drawn {
 		s.drawn = page

@@ -10,6 +10,7 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster/study/scenario/language"
 	"github.com/meridian-kms/meridian/internal/textfile"
+	"github.com/meridian-kms/meridian/internal/truncate"
 )
 
 // label returns the verdict as shown in text reports, such as "Matches AWS".
@@ -91,14 +92,8 @@ func (r *Report) Text(results []Result, known Known) string {
 }
 
 // shorten collapses white space and truncates s to fit a report line.
-func shorten(s string) string { return truncate(strings.Join(strings.Fields(s), " "), 400) }
-
-// truncate cuts s after limit runes and marks the cut with an ellipsis.
-func truncate(s string, limit int) string {
-	if r := []rune(s); len(r) > limit {
-		return string(r[:limit]) + "…"
-	}
-	return s
+func shorten(s string) string {
+	return truncate.Bytes(strings.Join(strings.Fields(s), " "), 400, "…")
 }
 
 // table formats the number of test cases per subject and verdict.

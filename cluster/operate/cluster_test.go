@@ -368,7 +368,7 @@ func TestUnrelatedProcessIsNotSignaled(t *testing.T) {
 
 func TestPortConflictWritesNothing(t *testing.T) {
 	o := options(t)
-	taken := layout.NodePort(o.Port, 2, 1) + layout.InternalOffset
+	taken := layout.RegionPort(o.Port, 2) + 1 + layout.InternalOffset
 	l, err := net.Listen("tcp", "127.0.0.1:"+strconv.Itoa(taken))
 	must(t, err)
 	defer l.Close()

@@ -89,7 +89,7 @@ func (c *Cluster) FaultHistory(ctx context.Context) (faultlog.History, error) {
 // ready.
 func (c *Cluster) startedAfter(ctx context.Context, place string, t time.Time) (time.Time, bool) {
 	for _, name := range c.running() {
-		if name != place && layout.RegionOf(name) != place {
+		if !layout.Covers(place, name) {
 			continue
 		}
 		status, err := c.Client().NodeStatus(ctx, name)

@@ -266,7 +266,7 @@ func verify(fs vfs.FS) error {
 	if err != nil {
 		return err
 	}
-	if !r.OK() {
+	if len(r.Problems) > 0 {
 		return fmt.Errorf("verify: %q", r.Problems)
 	}
 	return nil

@@ -21,13 +21,6 @@ func CPUTime(pid int) (time.Duration, error) {
 	return time.Duration(t.Nano()), nil
 }
 
-// AnonymousMemory returns the resident memory of a process that no file backs (RssAnon), in bytes.
-// It leaves out the executable's pages, which processes share and the kernel can reclaim.
-func AnonymousMemory(pid int) (int64, error) {
-	anonymous, _, err := residentMemory(pid)
-	return anonymous, err
-}
-
 // Memory returns the total proportional set size (PSS) of processes that run the same executable, in bytes.
 //
 // Only root can read the PSS of a process that is not dumpable, such as a node. Memory then estimates it as each
@@ -41,7 +34,7 @@ func totalMemory(pids []int, readPSS func(pid int) (int64, error)) (int64, error
 			sum += pss
 			continue
 		}
-		anonymous, fileBacked, err := residentMemory(pid)
+		anonymous, fileBacked, err := ResidentMemory(pid)
 		if err != nil {
 			return 0, err
 		}
@@ -62,7 +55,8 @@ func proportionalMemory(pid int) (int64, error) {
 	return kibibytes << 10, err
 }
 
-func residentMemory(pid int) (anonymous, fileBacked int64, err error) {
+// ResidentMemory returns a process's own memory (RssAnon), and the pages that it can share, such as the executable's.
+func ResidentMemory(pid int) (anonymous, fileBacked int64, err error) {
 	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/statm", pid))
 	if err != nil {
 		return 0, 0, err

@@ -43,8 +43,8 @@ func TestAnonymousMemoryCountsOnlyPrivateTouchedPages(t *testing.T) {
 		defer syscall.Munmap(memory)
 		clear(memory[:touched])
 	}
-	if got, err := AnonymousMemory(os.Getpid()); err != nil || got < private || got >= private+shared {
-		t.Errorf("AnonymousMemory = %d, %v; want between %d and %d", got, err, private, private+shared)
+	if got, _, err := ResidentMemory(os.Getpid()); err != nil || got < private || got >= private+shared {
+		t.Errorf("ResidentMemory = %d, %v; want between %d and %d", got, err, private, private+shared)
 	}
 }
 
@@ -53,8 +53,8 @@ func TestMissingProcess(t *testing.T) {
 	if _, err := CPUTime(pid); err == nil {
 		t.Error("CPUTime returned no error")
 	}
-	if _, err := AnonymousMemory(pid); err == nil {
-		t.Error("AnonymousMemory returned no error")
+	if _, _, err := ResidentMemory(pid); err == nil {
+		t.Error("ResidentMemory returned no error")
 	}
 }
 

@@ -1,7 +1,32 @@
 // Package shrink reduces a failing test case to the parts that it needs in order to fail.
 package shrink
 
-import "slices"
+import (
+	"fmt"
+	"slices"
+)
+
+// Reruns tries each case at most once, because a run takes long. Cases with the same text are the same.
+type Reruns[Case fmt.Stringer] struct {
+	Run func(Case) (failed bool, err error)
+	Err error // the error of Run that has ended the reruns
+
+	failed map[string]bool
+}
+
+// Fails reports whether a case fails. After an error, no case does that was not tried before.
+func (r *Reruns[Case]) Fails(c Case) bool {
+	failed, tried := r.failed[c.String()]
+	if tried || r.Err != nil {
+		return failed
+	}
+	if r.failed == nil {
+		r.failed = map[string]bool{}
+	}
+	failed, r.Err = r.Run(c)
+	r.failed[c.String()] = failed
+	return failed
+}
 
 // List returns a subsequence of items for which fails still returns true, and from which no single item
 // can be removed. It assumes that fails(items) is true, and does not modify items. To stop early, let

@@ -1,9 +1,11 @@
 package shrink
 
 import (
+	"errors"
 	"math/rand/v2"
 	"slices"
 	"testing"
+	"time"
 )
 
 func TestListKeepsOnlyNeededItems(t *testing.T) {
@@ -31,5 +33,27 @@ func TestListRepeatsUntilMinimal(t *testing.T) {
 	})
 	if !slices.Equal(got, []int{0, 3}) {
 		t.Errorf("got %v, want [0 3]", got)
+	}
+}
+
+func TestRerunsTryEachCaseOnceUntilAnError(t *testing.T) {
+	var tried []time.Month
+	reruns := Reruns[time.Month]{Run: func(m time.Month) (bool, error) {
+		tried = append(tried, m)
+		if m == time.March {
+			return false, errors.ErrUnsupported
+		}
+		return m != time.February, nil
+	}}
+	for _, m := range []time.Month{time.January, time.February, time.February, time.March, time.April, time.January} {
+		if got, want := reruns.Fails(m), m == time.January; got != want {
+			t.Errorf("Fails(%v) = %t, want %t", m, got, want)
+		}
+	}
+	if want := []time.Month{time.January, time.February, time.March}; !slices.Equal(tried, want) {
+		t.Errorf("ran %v, want %v", tried, want)
+	}
+	if !errors.Is(reruns.Err, errors.ErrUnsupported) {
+		t.Errorf("Err = %v, want the run's error", reruns.Err)
 	}
 }

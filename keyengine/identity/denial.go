@@ -42,7 +42,7 @@ func (d *Directory) DeniedRequest(
 	}
 	account, role, ok := d.roleByARN(partition, denial.Resource)
 	if !ok {
-		return nil, nil, kmsapi.Errorf(ValidationError, "the identity file no longer has %s", shorten(denial.Resource))
+		return nil, nil, kmsapi.Errorf(ValidationError, "the identity file no longer has %s", excerpt(denial.Resource))
 	}
 	if provider := cmp.Or(denial.Context["aws:federatedprovider"]...); provider != "" {
 		// A web identity has no ARN, so explanations name its provider.

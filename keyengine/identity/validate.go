@@ -84,5 +84,5 @@ func (in *AssumeRole) checkSession() (*Session, *kmsapi.Error) {
 func invalid(value, field, constraint string) *kmsapi.Error {
 	return kmsapi.Errorf(ValidationError,
 		"1 validation error detected: Value '%s' at '%s' failed to satisfy constraint: %s",
-		shorten(value), field, constraint)
+		excerpt(value), field, constraint)
 }

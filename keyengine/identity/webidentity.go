@@ -149,7 +149,7 @@ func (t *WebToken) Caller(partition, roleARN string) *Caller {
 	}
 	return &Caller{Attrs: policy.Principal{
 		Kind: policy.WebIdentity, Account: account, Provider: provider,
-		UserName: shorten(t.Subject), UserID: shorten(provider + ":" + t.Audience + ":" + t.Subject),
+		UserName: excerpt(t.Subject), UserID: excerpt(provider + ":" + t.Audience + ":" + t.Subject),
 	}}
 }
 
@@ -167,12 +167,12 @@ func (d *Directory) AssumeRoleWithWebIdentity(m RequestContext, t *WebToken, in 
 	limitsRoles := t.claims[rolesClaim] != nil
 	if limitsRoles && !slices.Contains(t.claim(rolesClaim), in.RoleARN) {
 		return nil, kmsapi.Errorf(invalidIdentityToken,
-			"The claim %s does not list the role %s", rolesClaim, shorten(in.RoleARN))
+			"The claim %s does not list the role %s", rolesClaim, excerpt(in.RoleARN))
 	}
 	account, role, ok := d.roleByARN(m.Partition, in.RoleARN)
 	if !ok {
 		return nil, kmsapi.Errorf(AccessDenied,
-			"Not authorized to perform %s: there is no role %s", action, shorten(in.RoleARN))
+			"Not authorized to perform %s: there is no role %s", action, excerpt(in.RoleARN))
 	}
 	caller := t.Caller(m.Partition, in.RoleARN) // the token's subject, as a federated principal
 	conditions := d.sessionConditions(m, account.id)
@@ -189,7 +189,7 @@ func (d *Directory) AssumeRoleWithWebIdentity(m RequestContext, t *WebToken, in 
 	if decision := policy.Evaluate(&request, &policy.Policies{Resource: role.trust.Document}); !decision.Allowed {
 		apiErr := kmsapi.Errorf(AccessDenied,
 			"Not authorized to perform %s: the trust policy of %s does not allow provider %s with sub %q and aud %q",
-			action, in.RoleARN, shorten(caller.Attrs.Provider), shorten(t.Subject), shorten(t.Audience))
+			action, in.RoleARN, excerpt(caller.Attrs.Provider), excerpt(t.Subject), excerpt(t.Audience))
 		apiErr.Denial = denial(&request, conditions, decision)
 		return nil, apiErr
 	}

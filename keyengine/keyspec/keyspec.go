@@ -22,10 +22,6 @@ const (
 	HMAC
 )
 
-var classNames = [...]string{"", "symmetric", "asymmetric", "HMAC"}
-
-func (c Class) String() string { return classNames[c] }
-
 // Spec describes a KMS key spec, such as RSA_2048.
 type Spec struct {
 	Name            string

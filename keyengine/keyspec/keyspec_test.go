@@ -41,7 +41,8 @@ func TestTable(t *testing.T) {
 }
 
 func traits(s keyspec.Spec) string {
-	words := []string{s.Class.String()}
+	classes := [...]string{"", "symmetric", "asymmetric", "HMAC"}
+	words := []string{classes[s.Class]}
 	for _, w := range []struct {
 		word string
 		is   bool

@@ -94,7 +94,7 @@ func (r *reader) integer() int64 {
 	}
 	n, err := strconv.ParseInt(number, 10, 32)
 	if err != nil {
-		r.fail("%s is not an integer of 32 bits", truncate(number))
+		r.fail("%s is not an integer of 32 bits", excerpt(number))
 	}
 	return n
 }
@@ -107,7 +107,7 @@ func (r *reader) timestamp() Timestamp {
 	}
 	t, ok := parseTimestamp(number)
 	if !ok {
-		r.fail("%s is not a timestamp in seconds", truncate(number))
+		r.fail("%s is not a timestamp in seconds", excerpt(number))
 	}
 	return t
 }

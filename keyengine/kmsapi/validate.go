@@ -9,6 +9,8 @@ import (
 	"strconv"
 	"strings"
 	"unicode/utf8"
+
+	"github.com/meridian-kms/meridian/internal/truncate"
 )
 
 // Validation errors use AWS's wording:
@@ -231,7 +233,7 @@ func (c *constraint) show(s string) string {
 	if c.secret {
 		return ""
 	}
-	return "'" + truncate(s) + "'"
+	return "'" + excerpt(s) + "'"
 }
 
 func (c *constraint) showAll(list reflect.Value) string {
@@ -240,22 +242,13 @@ func (c *constraint) showAll(list reflect.Value) string {
 		if i > 0 {
 			all.WriteString(", ")
 		}
-		all.WriteString(truncate(list.Index(i).String()))
+		all.WriteString(excerpt(list.Index(i).String()))
 		if all.Len() > maxShown {
 			break
 		}
 	}
-	return c.show("[" + truncate(all.String()) + "]")
+	return c.show("[" + excerpt(all.String()) + "]")
 }
 
-// truncate shortens s to maxShown bytes, at a rune boundary, and marks the cut with "...".
-func truncate(s string) string {
-	if len(s) <= maxShown {
-		return s
-	}
-	end := maxShown
-	for end > 0 && !utf8.RuneStart(s[end]) {
-		end--
-	}
-	return s[:end] + "..."
-}
+// excerpt limits the request data that an error message repeats.
+func excerpt(s string) string { return truncate.Bytes(s, maxShown, "...") }

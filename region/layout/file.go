@@ -312,6 +312,9 @@ func RegionOf(node string) string {
 	return region
 }
 
+// Covers reports whether place, such as one end of a fault, is the node or its Region.
+func Covers(place, node string) bool { return place == node || place == RegionOf(node) }
+
 // KnownFormat returns an error if a newer release wrote the JSON file at path. Missing and
 // malformed files are accepted, since no release can use them.
 func KnownFormat(path string) error {

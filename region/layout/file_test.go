@@ -18,7 +18,7 @@ func example() *Cluster {
 	for i, region := range []string{"us-east-1", "us-gov-west-1"} {
 		r := Region{Name: region, Port: RegionPort(c.Port, i+1)}
 		for n := 1; n <= 3; n++ {
-			port := NodePort(c.Port, i+1, n)
+			port := RegionPort(c.Port, i+1) + n
 			r.Nodes = append(r.Nodes, Node{
 				Name: NodeName(region, n), ID: region + "-id", KMS: c.Addr(port),
 				Internal: c.Addr(port + InternalOffset), NATS: c.Addr(port + NATSOffset),

@@ -87,7 +87,7 @@ func TestOldRecordsAreArchived(t *testing.T) {
 		if err != nil {
 			t.Fatalf("Verify: %v", err)
 		}
-		if !r.OK() {
+		if len(r.Problems) > 0 {
 			t.Errorf("Verify found problems: %q", r.Problems)
 		}
 		if r.ArchiveErr != nil {

@@ -63,7 +63,7 @@ func TestFileCorruption(t *testing.T) {
 	seeds := sizetest.Budget(t, 48)
 	dir := populatedDir(t)
 	want, err := statedb.Verify(nil, dir.Node(east).State(), domain(), nil)
-	if err != nil || !want.OK() {
+	if err != nil || len(want.Problems) > 0 {
 		t.Fatal(want, err)
 	}
 
@@ -119,7 +119,7 @@ func wantComplete(t *testing.T, what string, d layout.NodeDir, want statedb.Meta
 	t.Helper()
 	witness := statedb.ChainWitness{Life: want.Life, Seq: want.Seq, Chain: want.Chain}
 	got, err := statedb.Verify(nil, d.State(), domain(), nil, witness)
-	if err != nil || !got.OK() || got.Meta.Seq < want.Seq {
+	if err != nil || len(got.Problems) > 0 || got.Meta.Seq < want.Seq {
 		t.Errorf("%s: the node had %+v (%v), want %+v", what, got, err, want)
 	}
 	ring := must(d.Ring().Open())(t)

@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/meridian-kms/meridian/internal/truncate"
 )
 
 // Class is a category of update that has its own delay distribution.
@@ -257,8 +259,7 @@ func (p *Profile) With(l Link, both bool, c Class, d Dist) Profile {
 // changedName returns a profile's name with changedSuffix, once, and truncated to fit in maxName bytes.
 func changedName(name string) string {
 	base := cmp.Or(strings.TrimSuffix(name, changedSuffix), "instant")
-	base = base[:min(len(base), maxName-len(changedSuffix))]
-	return strings.ToValidUTF8(base, "") + changedSuffix // truncation may have split a character
+	return truncate.Bytes(base, maxName-len(changedSuffix), "") + changedSuffix
 }
 
 // changedSuffix is appended to the name of a profile modified by With.

@@ -2,6 +2,8 @@ package survival
 
 import (
 	"cmp"
+	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -24,19 +26,34 @@ type Shrunk struct {
 func (r *Report) shrink(o *Options, rerun func(chaos.Schedule) (*Report, error)) {
 	result := &Shrunk{Faults: []string{}}
 	r.Shrunk = result
-	tries := &shrinkRuns{options: o, rerun: rerun, result: result, failed: map[string]bool{}}
+	reruns := shrink.Reruns[chaos.Schedule]{Run: func(s chaos.Schedule) (failed bool, err error) {
+		result.Runs++
+		again, err := rerun(s)
+		switch {
+		case err != nil:
+			return false, fmt.Errorf("a rerun could not be completed: %w", err)
+		case again.Problem == interrupted:
+			return false, errors.New("the search was interrupted")
+		}
+		o.Note("rerun with %s: %s", view.Count(len(s), "fault"), cmp.Or(again.failure.text, "no failure"))
+		return again.failure.text != "", nil
+	}}
+	fails := func(faults []chaos.Fault) bool { return reruns.Fails(append(chaos.Schedule{}, faults...)) }
+
 	o.Note("shrinking %s; each try reruns the command", view.Count(len(r.Faults), "fault"))
-	var noFaults []chaos.Fault
-	if tries.fails(noFaults) {
+	if fails(nil) {
 		r.Problem = "the program also fails without faults"
 		r.conclude(o)
 		return
 	}
-	fewest := r.fewestFaults(tries.fails)
-	// If no subset failed, fewest is the whole schedule, which may not have been rerun yet.
-	if !tries.fails(fewest) {
-		result.Problem = cmp.Or(result.Problem, "the failure did not recur, even with all faults")
+	fewest := r.fewestFaults(fails)
+	if !fails(fewest) { // if no subset failed, fewest is the whole schedule, which may not have been rerun yet
+		result.Problem = "the failure did not recur, even with all faults"
 	}
+	if reruns.Err != nil {
+		result.Problem = reruns.Err.Error()
+	}
+
 	var flags []string
 	for _, f := range fewest.Separated(chaos.ProgramOverlaps) { // as they ran, and as --fault accepts them
 		line := f.At.String() + " " + f.String()
@@ -70,39 +87,6 @@ func (r *Report) forReruns(o Options) Options {
 		o.Flags = slices.Concat(o.Flags, []string{"--hang-limit", o.HangLimit.String()})
 	}
 	return o
-}
-
-// shrinkRuns reruns a failed program with subsets of its faults.
-type shrinkRuns struct {
-	options *Options
-	rerun   func(chaos.Schedule) (*Report, error)
-	result  *Shrunk         // gets the number of runs, and the problem that ended the search, if any
-	failed  map[string]bool // results by schedule, since a run takes long
-}
-
-// fails reports whether the program fails with the given faults. Once a rerun could not be completed, there
-// are no more, and it reports false for every schedule that was not tried.
-func (t *shrinkRuns) fails(faults []chaos.Fault) bool {
-	schedule := append(chaos.Schedule{}, faults...)
-	if failed, tried := t.failed[schedule.String()]; tried {
-		return failed
-	}
-	if t.result.Problem != "" {
-		return false
-	}
-	again, err := t.rerun(schedule)
-	t.result.Runs++
-	switch {
-	case err != nil:
-		t.result.Problem = "a rerun could not be completed: " + err.Error()
-	case again.Problem == interrupted:
-		t.result.Problem = "the search was interrupted"
-	default:
-		t.failed[schedule.String()] = again.failure.text != ""
-		result := cmp.Or(again.failure.text, "no failure")
-		t.options.Note("rerun with %s: %s", view.Count(len(schedule), "fault"), result)
-	}
-	return t.failed[schedule.String()]
 }
 
 // fewestFaults first tries the deciding fault alone, because that usually suffices.

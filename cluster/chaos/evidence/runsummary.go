@@ -8,9 +8,9 @@ import (
 	"strings"
 
 	"github.com/meridian-kms/meridian/cluster/chaos"
-	"github.com/meridian-kms/meridian/cluster/internal/view"
 	"github.com/meridian-kms/meridian/cluster/internal/view/report"
 	"github.com/meridian-kms/meridian/internal/escape"
+	"github.com/meridian-kms/meridian/internal/truncate"
 )
 
 // noFault is the summary of a pass that says nothing about faults.
@@ -44,7 +44,7 @@ func SummarizeSearch(s SearchOutcome, again report.Rerun) []string {
 		for _, seed := range seeds {
 			numbers = append(numbers, strconv.FormatUint(seed, 10))
 		}
-		footer = append(footer, view.Truncate("seeds that did not pass: "+strings.Join(numbers, ", "), summaryWidth))
+		footer = append(footer, truncate.Columns("seeds that did not pass: "+strings.Join(numbers, ", "), summaryWidth))
 	}
 	if s.Recording != "" {
 		footer = append(footer, escape.Sprintf("the evidence of seed %d is in %s*", s.Failure.Seed, s.Recording))

@@ -9,8 +9,8 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster/check/checkreport"
 	"github.com/meridian-kms/meridian/cluster/check/clients"
-	"github.com/meridian-kms/meridian/cluster/internal/view"
 	"github.com/meridian-kms/meridian/internal/escape"
+	"github.com/meridian-kms/meridian/internal/truncate"
 )
 
 // The summary of `chaos` and `check` repeats what failed on the last screen, as pytest does.
@@ -49,7 +49,7 @@ func Summarize(verdicts []clients.Verdict, footer ...string) (lines []string) {
 		detail := wrapDetail(f.text, share)
 		spare -= len(detail)
 		if share == 0 && f.tally != "" { // says more than the place of the first violation
-			lines = append(lines, view.Truncate(escape.Line(f.verdict()+": "+f.checker+", "+f.tally), summaryWidth))
+			lines = append(lines, truncate.Columns(escape.Line(f.verdict()+": "+f.checker+", "+f.tally), summaryWidth))
 			continue
 		}
 		lines = append(lines, f.heading())
@@ -93,14 +93,14 @@ var grantID = regexp.MustCompile(`\b[0-9a-f]{64}\b`)
 // newFinding takes the place from the verdict's subject, or its wrong response, or else its text and its requests.
 func newFinding(v clients.Verdict) finding {
 	f := finding{checker: v.Checker, violated: v.Violation != "", text: cmp.Or(v.Violation, v.Undecided)}
-	f.text = grantID.ReplaceAllStringFunc(f.text, func(id string) string { return view.Truncate(id, shortKeyWidth) })
+	f.text = grantID.ReplaceAllStringFunc(f.text, func(id string) string { return truncate.Columns(id, shortKeyWidth) })
 	f.tally = v.Violations.String()
 	if f.tally != "" {
 		f.text = f.tally + "; the first: " + f.text
 	}
 	if keys := keysOf(v); len(keys) > 0 {
 		f.key = keys[0]
-		f.text = strings.ReplaceAll(f.text, f.key, view.Truncate(f.key, shortKeyWidth))
+		f.text = strings.ReplaceAll(f.text, f.key, truncate.Columns(f.key, shortKeyWidth))
 	}
 
 	suspects := v.Example // any of their responses may be the wrong one
@@ -160,7 +160,7 @@ func (f finding) heading() string {
 	if len(f.nodes) == 0 && f.region != "" {
 		parts = append(parts, "Region "+f.region)
 	}
-	return view.Truncate(escape.Line(strings.Join(parts, ", ")), summaryWidth)
+	return truncate.Columns(escape.Line(strings.Join(parts, ", ")), summaryWidth)
 }
 
 // listCheckers names the checkers for which the summary has no line of their own.
@@ -194,7 +194,7 @@ func wrapDetail(text string, limit int) (lines []string) {
 		}
 	}
 	for i, line := range lines {
-		lines[i] = view.Truncate(line, summaryWidth)
+		lines[i] = truncate.Columns(line, summaryWidth)
 	}
 	return lines
 }

@@ -103,9 +103,9 @@ func (c Canary) createAndUse(ctx context.Context, to *client.Client) error {
 	return nil
 }
 
-// encodings returns the byte patterns to search for: the raw canary, its lower- and upper-case hex,
+// Encodings returns the byte patterns to search for: the raw canary, its lower- and upper-case hex,
 // and its base64 at each of the three possible alignments.
-func (c Canary) encodings() [][]byte {
+func (c Canary) Encodings() [][]byte {
 	written := []byte(hex.EncodeToString(c.prefix))
 	patterns := [][]byte{c.prefix, written, bytes.ToUpper(written)}
 	for before := range 3 {
@@ -117,21 +117,7 @@ func (c Canary) encodings() [][]byte {
 }
 
 // Seen reports whether text contains the canary in any encoding.
-func (c Canary) Seen(text []byte) bool { return containsAny(text, c.encodings()) }
-
-// Find returns the offsets in text at which the canary appears in any encoding.
-func (c Canary) Find(text []byte) (offsets []int) {
-	for _, pattern := range c.encodings() {
-		for from := 0; ; {
-			at := bytes.Index(text[from:], pattern)
-			if at < 0 {
-				break
-			}
-			offsets, from = append(offsets, from+at), from+at+1
-		}
-	}
-	return offsets
-}
+func (c Canary) Seen(text []byte) bool { return containsAny(text, c.Encodings()) }
 
 func containsAny(text []byte, patterns [][]byte) bool {
 	for _, pattern := range patterns {
@@ -145,7 +131,7 @@ func containsAny(text []byte, patterns [][]byte) bool {
 // Search scans all files under dir. It returns the number of files scanned and the paths of those
 // that contain the canary. Files deleted during the scan are skipped.
 func (c Canary) Search(dir string) (files int, found []string, err error) {
-	patterns := c.encodings()
+	patterns := c.Encodings()
 	err = filepath.WalkDir(dir, func(path string, e fs.DirEntry, err error) error {
 		if err == nil && e.Type().IsRegular() {
 			files++

@@ -226,10 +226,3 @@ func Join(verdicts []Verdict, others ...Verdict) []Verdict {
 	n, m := tail(verdicts), tail(others)
 	return slices.Concat(verdicts[:n], others[:m], verdicts[n:], others[m:])
 }
-
-// Linearizable checks that, in each Region, the writes and strongly consistent reads of each key's
-// state, description, policy, tags, aliases and grants are linearizable. It also checks the rotation
-// of single-Region keys.
-func Linearizable(h *history.History, o Options) Verdict {
-	return check(h, o, true).verdict(linearizable)
-}

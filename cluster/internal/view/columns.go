@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"strings"
 	"unicode/utf8"
+
+	"github.com/meridian-kms/meridian/internal/truncate"
 )
 
 // maxColumnWidth is the maximum width of a column in runes. Longer values are truncated.
@@ -62,18 +64,10 @@ func (r *Row) write(b *strings.Builder, nameWidth int, widths []int) {
 			if n < len(cells[i]) {
 				text = cells[i][n]
 			}
-			line += "  " + pad(Truncate(text, maxColumnWidth), widths[i])
+			line += "  " + pad(truncate.Columns(text, maxColumnWidth), widths[i])
 		}
 		fmt.Fprintf(b, "%s\n", strings.TrimRight(line, " "))
 	}
-}
-
-// Truncate shortens line to width runes, ending it with an ellipsis if it was longer.
-func Truncate(line string, width int) string {
-	if utf8.RuneCountInString(line) > width {
-		return string([]rune(line)[:max(width-1, 0)]) + "…"
-	}
-	return line
 }
 
 func pad(s string, width int) string {

@@ -106,8 +106,8 @@ func lines[T any](list []T, show func(T) string) string {
 	return strings.Join(shown, "\n")
 }
 
-func obligations(o *own) string    { return lines(o.Obligations, formatPending) }
-func awaitedRegions(o *own) string { return strings.Join(o.AwaitedRegions, "\n") }
+func obligations(o *adminapi.OwnState) string    { return lines(o.Obligations, formatPending) }
+func awaitedRegions(o *adminapi.OwnState) string { return strings.Join(o.AwaitedRegions, "\n") }
 
 func members(s *adminapi.SharedState) string {
 	format := func(m adminapi.ListedMember) string { return m.Region + " " + m.Incarnation + departureText(m) }

@@ -7,7 +7,6 @@ import (
 	"iter"
 	"math"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -16,6 +15,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/internal/view/timeline"
 	"github.com/meridian-kms/meridian/cluster/study/console/page"
 	"github.com/meridian-kms/meridian/region/adminapi"
+	"github.com/meridian-kms/meridian/region/layout"
 	"github.com/meridian-kms/meridian/region/peer/fault"
 )
 
@@ -303,10 +303,9 @@ func (s *linkStates) resolve(m message) *message {
 
 // partitioned reports whether an injected partition blocks all messages from one Region or node to another.
 func partitioned(faults []fault.Rule, from, to string) bool {
-	covers := func(end, name string) bool { return name == end || strings.HasPrefix(name, end+"/") }
 	return slices.ContainsFunc(faults, func(f fault.Rule) bool {
-		forward := covers(f.A, from) && covers(f.B, to)
-		backward := covers(f.A, to) && covers(f.B, from) && !f.OneWay
+		forward := layout.Covers(f.A, from) && layout.Covers(f.B, to)
+		backward := layout.Covers(f.A, to) && layout.Covers(f.B, from) && !f.OneWay
 		return f.Kind == fault.Partition && (forward || backward)
 	})
 }

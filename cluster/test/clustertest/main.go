@@ -111,7 +111,7 @@ func portsFree(port, regions, nodes int) bool {
 	for i := 1; i <= regions; i++ {
 		ports = append(ports, layout.RegionPort(port, i))
 		for n := 1; n <= nodes; n++ {
-			p := layout.NodePort(port, i, n)
+			p := layout.RegionPort(port, i) + n
 			ports = append(ports, p, p+layout.InternalOffset, p+layout.NATSOffset)
 		}
 	}

@@ -224,7 +224,7 @@ func (c *cluster) endpoint(region string) string {
 }
 
 func (c *cluster) node(region string, n int) string {
-	return address(layout.NodePort(c.port, 1+slices.Index(regions(), region), n))
+	return address(layout.RegionPort(c.port, 1+slices.Index(regions(), region)) + n)
 }
 
 func address(port int) string { return fmt.Sprintf("127.0.0.1:%d", port) }

@@ -211,7 +211,7 @@ func (f *footprint) idleCores(t *testing.T, pids ...int) float64 {
 // measureIdleServer records a server's idle CPU use and memory.
 func (f *footprint) measureIdleServer(label string, s subject, server *measuredServer) {
 	f.add(label+": idle CPU, cores", s.name, f.idleCores(server.t, server.pid))
-	memory, err := procstat.AnonymousMemory(server.pid)
+	memory, _, err := procstat.ResidentMemory(server.pid)
 	ok(server.t, err)
 	f.add(label+": anonymous memory, MiB", s.name, float64(memory)/(1<<20))
 }

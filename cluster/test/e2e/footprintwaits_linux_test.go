@@ -259,7 +259,7 @@ func (f *footprint) measureResetMemory(t *testing.T, s subject) {
 	for resets := 1; resets <= 1000; resets++ {
 		c.reset()
 		c.east.Make(false)
-		memory, err := procstat.AnonymousMemory(c.server.pid)
+		memory, _, err := procstat.ResidentMemory(c.server.pid)
 		ok(t, err)
 		readings = append(readings, float64(memory)/(1<<20))
 		if resets == 100 || resets == 1000 {

@@ -67,8 +67,8 @@ type apiServer struct {
 func startAPIServer(t *testing.T, bin string) *apiServer {
 	t.Helper()
 	k := &apiServer{bin: bin, dir: t.TempDir(), port: clustertest.FreePort(t, 1, 2), token: rand.Text()}
-	clientURL := "http://" + address(layout.NodePort(k.port, 1, 1))
-	peerURL := "http://" + address(layout.NodePort(k.port, 1, 2))
+	clientURL := "http://" + address(layout.RegionPort(k.port, 1)+1)
+	peerURL := "http://" + address(layout.RegionPort(k.port, 1)+2)
 	k.start(t, "etcd", "--data-dir=etcd", "--listen-client-urls="+clientURL, "--advertise-client-urls="+clientURL,
 		"--listen-peer-urls="+peerURL, "--initial-advertise-peer-urls="+peerURL, "--initial-cluster=default="+peerURL)
 

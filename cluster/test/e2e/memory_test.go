@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"bufio"
+	"bytes"
 	"errors"
 	"fmt"
 	"os"
@@ -43,12 +44,27 @@ func scanMemory(t *testing.T, pid int, canary leak.Canary) (places []string) {
 		for at := first; at < last; at += 1 << 20 {
 			chunk := make([]byte, min(1<<20+64, last-at))
 			n, _ := memory.ReadAt(chunk, int64(at)) // ignore errors: untouched pages may be unreadable
-			for _, i := range canary.Find(chunk[:n]) {
+			for _, i := range findCanary(chunk[:n], canary) {
 				places = append(places, fmt.Sprintf("%x %q", at+uint64(i), chunk[max(0, i-60):min(n, i+60)]))
 			}
 		}
 	}
 	return places
+}
+
+// findCanary returns the offsets in text at which the canary appears in any encoding.
+func findCanary(text []byte, canary leak.Canary) (offsets []int) {
+	for _, pattern := range canary.Encodings() {
+		for from := 0; ; {
+			at := bytes.Index(text[from:], pattern)
+			if at < 0 {
+				break
+			}
+			offsets = append(offsets, from+at)
+			from += at + 1
+		}
+	}
+	return offsets
 }
 
 // TestAttackMemoryAfterDeletion reads a node's memory as root after a key is deleted. Plaintexts

@@ -21,7 +21,7 @@ func TestServeKeepsOnDemandRegions(t *testing.T) {
 	t.Parallel()
 	const oregon = "us-west-2"
 	port := clustertest.FreePort(t, len(regions())+1, 1)
-	for _, taken := range []int{layout.NodePort(port, 1, 1), layout.NodePort(port, 1, 1) + layout.InternalOffset, layout.RegionPort(port, 4)} {
+	for _, taken := range []int{layout.RegionPort(port, 1) + 1, layout.RegionPort(port, 1) + 1 + layout.InternalOffset, layout.RegionPort(port, 4)} {
 		l, err := net.Listen("tcp", address(taken))
 		ok(t, err)
 		defer l.Close()

@@ -5,6 +5,7 @@ import (
 	"encoding/hex"
 	"strconv"
 
+	"github.com/meridian-kms/meridian/internal/truncate"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
@@ -24,7 +25,7 @@ func (r *recorder) additionalOf(c *Call) []byte {
 		o.text("sourceKeyMaterialId", materialOf(c, used.Source, "SourceKeyMaterialId"))
 		o.text("destinationKeyMaterialId", materialOf(c, used.Key, "DestinationKeyMaterialId"))
 	case c.Operation.Name == "RetireGrant":
-		o.text("grantId", clip(orElse(used.GrantID, textIn(c.Input, "GrantId")), maxMessage))
+		o.text("grantId", truncate.Bytes(orElse(used.GrantID, textIn(c.Input, "GrantId")), maxMessage, ""))
 	case !c.Operation.Mutating():
 		o.text("keyMaterialId", materialOf(c, used.Key, "KeyMaterialId"))
 	}
@@ -88,7 +89,7 @@ func (o *object) store(event string, s *kmsapi.UsedStore) {
 // recipient writes the measurements of an attestation document that CloudTrail shows.
 func (o *object) recipient(r *kmsapi.UsedRecipient) {
 	o.begin("recipient")
-	o.text("attestationDocumentModuleId", clip(r.ModuleID, maxMessage))
+	o.text("attestationDocumentModuleId", truncate.Bytes(r.ModuleID, maxMessage, ""))
 	prefix, indexes := "attestationDocumentEnclavePCR", []uint64{1, 2, 3, 4, 8, 17}
 	if r.NitroTPM {
 		prefix, indexes = "attestationDocumentNitroTPMPCR", []uint64{4, 7, 8, 9, 16, 23}

@@ -1,6 +1,7 @@
 package audit
 
 import (
+	"github.com/meridian-kms/meridian/internal/truncate"
 	"github.com/meridian-kms/meridian/keyengine"
 	"github.com/meridian-kms/meridian/keyengine/arn"
 	"github.com/meridian-kms/meridian/keyengine/identity"
@@ -68,7 +69,7 @@ func (r *recorder) appendEvent(b []byte, event *Event) []byte {
 	// The outcome is an API error, a response, or else the details of a service event.
 	switch {
 	case event.Err != nil:
-		e.code, e.message = event.Err.Code, clip(event.Err.Message, maxMessage)
+		e.code, e.message = event.Err.Code, truncate.Bytes(event.Err.Message, maxMessage, "")
 		e.denial = event.denial()
 	case event.Output != nil:
 		e.elements = r.structure(nil, event.Output)

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/meridian-kms/meridian/internal/truncate"
 	"github.com/meridian-kms/meridian/keyengine/arn"
 	"github.com/meridian-kms/meridian/keyengine/ciphertext"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
@@ -96,7 +97,8 @@ func (r *recorder) resourcesOf(c *Call, keys []resource) []resource {
 		return keys
 	}
 	region, account := r.config.Region, c.Call.Caller.Account
-	a := arn.Alias{Partition: arn.PartitionOf(region), Region: region, Account: account, Name: clip(name, maxMessage)}
+	name = truncate.Bytes(name, maxMessage, "")
+	a := arn.Alias{Partition: arn.PartitionOf(region), Region: region, Account: account, Name: name}
 	alias := []resource{{account, keyType, a.String()}}
 	if c.Operation.Name == "CreateAlias" {
 		return slices.Concat(keys, alias)

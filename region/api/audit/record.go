@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/meridian-kms/meridian/internal/truncate"
 	"github.com/meridian-kms/meridian/keyengine"
 	"github.com/meridian-kms/meridian/keyengine/identity"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
@@ -149,7 +150,7 @@ func (r *recorder) entryOf(c *Call, keys []resource) *entry {
 		at:        c.At,
 		name:      c.Operation.Name,
 		source:    c.Call.SourceIP,
-		agent:     clip(c.Call.UserAgent, maxAgent),
+		agent:     truncate.Bytes(c.Call.UserAgent, maxAgent, ""),
 		requestID: c.Call.RequestID,
 		readOnly:  c.Operation.ReadOnly(),
 		affected:  keys,
@@ -256,7 +257,7 @@ func (r *recorder) elementsOf(c *Call, keys []resource) []byte {
 // messageOf returns the API error message, redacting any request values that the audit log must not
 // record.
 func (r *recorder) messageOf(c *Call) string {
-	message := clip(c.Err.Message, maxMessage)
+	message := truncate.Bytes(c.Err.Message, maxMessage, "")
 	if c.Input == nil {
 		return message
 	}
@@ -387,12 +388,4 @@ func orElse(s, fallback string) string {
 		return fallback
 	}
 	return s
-}
-
-// clip truncates s to limit bytes without splitting a UTF-8 sequence.
-func clip(s string, limit int) string {
-	if len(s) <= limit {
-		return s
-	}
-	return strings.ToValidUTF8(s[:limit], "")
 }

@@ -3,6 +3,7 @@ package audit
 import (
 	"time"
 
+	"github.com/meridian-kms/meridian/internal/truncate"
 	"github.com/meridian-kms/meridian/keyengine/arn"
 	"github.com/meridian-kms/meridian/keyengine/identity"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
@@ -40,18 +41,18 @@ func (l *Log) RecordSTS(c STSCall) {
 func (r *recorder) appendSTS(b []byte, c *STSCall) []byte {
 	e := &entry{
 		identity: identityOf(nil, c.Caller, ""), at: c.At, name: c.Name, eventSource: stsSource,
-		source: c.SourceIP, agent: clip(c.UserAgent, maxAgent),
+		source: c.SourceIP, agent: truncate.Bytes(c.UserAgent, maxAgent, ""),
 		requestID: c.RequestID, id: r.config.NewID(), readOnly: true, kind: apiCall, parameters: stsParameters(c),
 	}
 	account, owner := c.Caller.Attrs.Account, ""
 	if c.Role != nil {
 		if p, err := arn.ParsePrincipal(c.Role.RoleARN); err == nil {
 			owner = p.Account
-			e.affected = []resource{{p.Account, "AWS::IAM::Role", clip(c.Role.RoleARN, maxMessage)}}
+			e.affected = []resource{{p.Account, "AWS::IAM::Role", truncate.Bytes(c.Role.RoleARN, maxMessage, "")}}
 		}
 	}
 	if c.Err != nil {
-		e.code, e.message = c.Err.Code, clip(c.Err.Message, maxMessage)
+		e.code, e.message = c.Err.Code, truncate.Bytes(c.Err.Message, maxMessage, "")
 		e.denial, e.caller = c.Err.Denial, c.Caller
 		return e.append(b, r, account)
 	}

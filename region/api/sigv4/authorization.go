@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/meridian-kms/meridian/internal/truncate"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
@@ -57,7 +58,7 @@ func (a *authorization) read(r *http.Request) *kmsapi.Error {
 func (a *authorization) readHeader(r *http.Request, header string) *kmsapi.Error {
 	scheme, rest, _ := strings.Cut(header, " ")
 	if scheme != algorithm {
-		return incomplete("Unsupported AWS 'algorithm': '%s'.", truncate(scheme))
+		return incomplete("Unsupported AWS 'algorithm': '%s'.", excerpt(scheme))
 	}
 	parameters, apiErr := readParameters(rest)
 	if apiErr != nil {
@@ -116,11 +117,11 @@ func readParameters(list string) (values [len(parameterNames)]string, _ *kmsapi.
 		name, value, ok := strings.Cut(pair, "=")
 		if !ok {
 			return values, incomplete("'%s' not a valid key=value pair (missing equal-sign) in Authorization header.",
-				truncate(pair))
+				excerpt(pair))
 		}
 		i := slices.Index(parameterNames[:], name)
 		if (i >= 0 && seen[i]) || others[name] {
-			return values, incomplete("Authorization header repeats the '%s' parameter.", truncate(name))
+			return values, incomplete("Authorization header repeats the '%s' parameter.", excerpt(name))
 		}
 		if i >= 0 {
 			seen[i], values[i] = true, value
@@ -139,7 +140,7 @@ func (a *authorization) readCredential(credential string) *kmsapi.Error {
 	if !ok {
 		return incomplete(
 			"Credential must have exactly 5 slash-delimited elements, e.g. keyid/date/region/service/term, got '%s'.",
-			truncate(credential),
+			excerpt(credential),
 		)
 	}
 	a.accessKeyID = parts[0]
@@ -179,7 +180,7 @@ func (a *authorization) readSignedHeaders(list string, r *http.Request, dateHead
 		mustBeSigned := (isAmazon || name == dateHeader) && !isExempt
 		if mustBeSigned && !signed(name) {
 			return kmsapi.Errorf(kmsapi.InvalidSignatureException,
-				"'%s' must be a 'SignedHeader' in the AWS Authorization.", truncate(name))
+				"'%s' must be a 'SignedHeader' in the AWS Authorization.", excerpt(name))
 		}
 	}
 	return nil
@@ -196,7 +197,7 @@ func (a *authorization) readDate(date string) *kmsapi.Error {
 	}
 	if a.signedAt, err = time.Parse(basicTime, date); err != nil {
 		if a.signedAt, err = http.ParseTime(date); err != nil {
-			return incomplete("Date must be in ISO-8601 'basic format'. Got '%s'.", truncate(date))
+			return incomplete("Date must be in ISO-8601 'basic format'. Got '%s'.", excerpt(date))
 		}
 		a.signedAt = a.signedAt.UTC()
 	}
@@ -275,11 +276,5 @@ func incomplete(format string, args ...any) *kmsapi.Error {
 	return kmsapi.Errorf(kmsapi.IncompleteSignatureException, format, args...)
 }
 
-// truncate limits the length of request data echoed in an error message.
-func truncate(s string) string {
-	const limit = 128
-	if len(s) > limit {
-		return s[:limit] + "..."
-	}
-	return s
-}
+// excerpt limits the request data that an error message repeats.
+func excerpt(s string) string { return truncate.Bytes(s, 128, "...") }

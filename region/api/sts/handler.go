@@ -151,10 +151,10 @@ func (h *Handler) execute(r *http.Request, body []byte, outcome *Outcome) (out r
 	caller := outcome.Caller
 	if v := p.text("Version"); v != version {
 		return nil, kmsapi.Errorf("NoSuchVersion",
-			"The requested version (%s) is not valid, it must be %s.", truncate(v), version)
+			"The requested version (%s) is not valid, it must be %s.", excerpt(v), version)
 	}
 
-	outcome.Operation = truncate(p.text("Action"))
+	outcome.Operation = excerpt(p.text("Action"))
 	switch outcome.Operation {
 	case "GetCallerIdentity":
 		out = &getCallerIdentity{UserID: caller.Attrs.UserID, Account: caller.Attrs.Account, ARN: caller.Attrs.ARN}

@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/meridian-kms/meridian/internal/truncate"
 	"github.com/meridian-kms/meridian/keyengine/identity"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
@@ -55,7 +56,7 @@ func readParameters(r *http.Request, body []byte) (*parameters, *kmsapi.Error) {
 			}
 			if _, repeated := p.values[name]; repeated || len(values) > 1 {
 				return nil, kmsapi.Errorf("MalformedInput",
-					"The parameter %s is specified more than once.", truncate(name))
+					"The parameter %s is specified more than once.", excerpt(name))
 			}
 			p.values[name] = values[0]
 		}
@@ -98,7 +99,7 @@ func (p *parameters) seconds() (int32, *kmsapi.Error) {
 	if err != nil || n < 1 {
 		return 0, kmsapi.Errorf(identity.ValidationError,
 			"1 validation error detected: Value '%s' at 'durationSeconds' failed to satisfy constraint: "+
-				"Member must be a number of seconds", truncate(text))
+				"Member must be a number of seconds", excerpt(text))
 	}
 	return int32(n), nil
 }
@@ -111,7 +112,7 @@ func (p *parameters) minTokenSize() (int, *kmsapi.Error) {
 	if err != nil || n < 0 || n > limit {
 		return 0, kmsapi.Errorf(identity.ValidationError,
 			"1 validation error detected: Value '%s' at 'minimumSessionTokenSize' failed to satisfy constraint: "+
-				"Member must have value between 0 and %d", truncate(text), limit)
+				"Member must have value between 0 and %d", excerpt(text), limit)
 	}
 	return n, nil
 }
@@ -149,11 +150,8 @@ func (p *parameters) rejectUnused() *kmsapi.Error {
 	if unused == nil {
 		return nil
 	}
-	return kmsapi.Errorf("MalformedInput", "Unexpected parameter: %s", truncate(slices.Min(unused)))
+	return kmsapi.Errorf("MalformedInput", "Unexpected parameter: %s", excerpt(slices.Min(unused)))
 }
-
-// truncate limits the length of request data echoed in errors and logs.
-func truncate(s string) string { return s[:min(len(s), 128)] }
 
 // tags returns the session tags.
 func (p *parameters) tags() ([]identity.Tag, *kmsapi.Error) {
@@ -167,3 +165,6 @@ func (p *parameters) tags() ([]identity.Tag, *kmsapi.Error) {
 	}
 	return tags, nil
 }
+
+// excerpt limits the request data that errors and logs repeat.
+func excerpt(s string) string { return truncate.Bytes(s, 128, "") }

@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"strings"
 
+	"github.com/meridian-kms/meridian/internal/truncate"
 	"github.com/meridian-kms/meridian/region/customstore/keymanager"
 )
 
@@ -73,9 +74,5 @@ func readError(status int, body []byte) error {
 
 // quote truncates and escapes untrusted text for logging.
 func quote(text string) string {
-	const limit = 200
-	if len(text) > limit {
-		text = text[:limit] + "..."
-	}
-	return fmt.Sprintf("%+q", strings.ToValidUTF8(text, "?"))
+	return fmt.Sprintf("%+q", strings.ToValidUTF8(truncate.Bytes(text, 200, "..."), "?"))
 }

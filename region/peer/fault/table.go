@@ -125,16 +125,10 @@ func (r Rule) String() string {
 	return s
 }
 
-// covers reports whether endpoint names node or its Region.
-func covers(endpoint, node string) bool {
-	return endpoint == node ||
-		len(node) > len(endpoint) && node[len(endpoint)] == '/' && node[:len(endpoint)] == endpoint
-}
-
 // from reports whether the rule applies to traffic from src to dst.
 func (r Rule) from(src, dst string) bool {
-	return covers(r.A, src) && covers(r.B, dst) ||
-		!r.OneWay && covers(r.A, dst) && covers(r.B, src)
+	return layout.Covers(r.A, src) && layout.Covers(r.B, dst) ||
+		!r.OneWay && layout.Covers(r.A, dst) && layout.Covers(r.B, src)
 }
 
 // Validate checks the table's format version and rules.

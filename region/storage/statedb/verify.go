@@ -37,9 +37,6 @@ type Report struct {
 	Findings []diagnosis.Problem
 }
 
-// OK reports whether verification found no problems.
-func (r Report) OK() bool { return r.ChainOK && len(r.Problems) == 0 }
-
 // Checkpoint writes a consistent copy of the open store to dir, which must not exist. Use it to run
 // [Verify] on a live node. dir must be on the same disk, but outside the store's directory. A failure to write
 // there does not stop the store.

@@ -68,13 +68,11 @@ func (f Faults) blocks(from, to string) bool {
 	}
 	return slices.ContainsFunc(f, func(r fault.Rule) bool {
 		resetsAll := (r.Kind == fault.Drop || r.Kind == fault.Duplicate) && r.P == 1
-		forward := covers(r.A, from) && covers(r.B, to)
-		backward := !r.OneWay && covers(r.A, to) && covers(r.B, from)
+		forward := layout.Covers(r.A, from) && layout.Covers(r.B, to)
+		backward := !r.OneWay && layout.Covers(r.A, to) && layout.Covers(r.B, from)
 		return (r.Kind == fault.Partition || resetsAll) && (forward || backward)
 	})
 }
-
-func covers(endpoint, node string) bool { return endpoint == node || endpoint == layout.RegionOf(node) }
 
 // Separate reports whether at least one of two nodes cannot reach the other. To be ready, a follower needs both
 // directions: the leader dials it for Raft, and it dials the leader for its reads.

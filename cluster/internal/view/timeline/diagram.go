@@ -9,6 +9,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/meridian-kms/meridian/internal/escape"
+	"github.com/meridian-kms/meridian/internal/truncate"
 )
 
 // Layout widths of the diagram, in characters.
@@ -128,7 +129,7 @@ func (d *Diagram) header(b *strings.Builder) {
 	if !d.compact {
 		l := newLine(d.width)
 		for i, name := range d.regions {
-			l.put(d.lane(i), truncate(name, d.columnWidth-1), plainStyle)
+			l.put(d.lane(i), truncate.Columns(name, d.columnWidth-1), plainStyle)
 		}
 		l.write(b, false)
 		return
@@ -298,11 +299,4 @@ func wrap(text string, first, others int) []string {
 		}
 	}
 	return append(lines, line)
-}
-
-func truncate(s string, width int) string {
-	if runes := []rune(s); len(runes) > width {
-		return string(runes[:width-1]) + "…"
-	}
-	return s
 }

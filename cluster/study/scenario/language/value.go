@@ -13,6 +13,7 @@ import (
 	"strings"
 
 	"github.com/meridian-kms/meridian/cluster/internal/responsepath"
+	"github.com/meridian-kms/meridian/internal/truncate"
 )
 
 // Text is the prefix of a literal that is base64-encoded for a blob field, as in
@@ -144,10 +145,7 @@ func Show(v any, vars map[string]any) string {
 	if u := Unquote(s); !strings.ContainsAny(u, " \t\n") {
 		s = u
 	}
-	if len(s) > 200 {
-		s = s[:200] + "…"
-	}
-	return s
+	return truncate.Bytes(s, 200, "…")
 }
 
 // Abbreviate replaces occurrences of variable values in s with the variable names, longest value

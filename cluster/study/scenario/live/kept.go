@@ -105,7 +105,7 @@ func (w *Backend) Injected(kind fault.Kind, place string) bool {
 	defer w.mu.Unlock()
 	switch kind {
 	case faultlog.Stopped, faultlog.Paused:
-		isAt := func(node string) bool { return node == place || layout.RegionOf(node) == place }
+		isAt := func(node string) bool { return layout.Covers(place, node) }
 		return slices.ContainsFunc(w.stoppedNodes, isAt)
 	case faultlog.SyncPaused:
 		wasPaused, changed := w.wasPaused[place]

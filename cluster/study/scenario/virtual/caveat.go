@@ -11,6 +11,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/study/scenario/world"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 	"github.com/meridian-kms/meridian/region"
+	"github.com/meridian-kms/meridian/region/layout"
 	"github.com/meridian-kms/meridian/region/peer/lease"
 )
 
@@ -424,7 +425,7 @@ func (n *node) lacksSession(x exchange) bool {
 // hasExpiredPartition reports whether a partition inside the Region would have expired on real nodes.
 func (s *simRegion) hasExpiredPartition() bool {
 	return slices.ContainsFunc(s.backend.faults, func(f activeFault) bool {
-		inside := covers(s.name, f.From) && covers(s.name, f.To)
+		inside := layout.Covers(s.name, f.From) && layout.Covers(s.name, f.To)
 		return inside && f.Kind == world.Partition && f.For > 0 && s.backend.realTime() >= f.realSince+f.For
 	})
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/meridian-kms/meridian/cluster/study/scenario/world"
+	"github.com/meridian-kms/meridian/region/layout"
 	"github.com/meridian-kms/meridian/region/peer/fault"
 	"github.com/meridian-kms/meridian/replication/relay"
 )
@@ -67,8 +68,8 @@ func (f activeFault) rule() fault.Rule {
 
 // applies reports whether the fault affects the traffic from one node to another.
 func (f activeFault) applies(src, dst string) bool {
-	forward := covers(f.From, src) && covers(f.To, dst)
-	backward := !f.OneWay && covers(f.From, dst) && covers(f.To, src)
+	forward := layout.Covers(f.From, src) && layout.Covers(f.To, dst)
+	backward := !f.OneWay && layout.Covers(f.From, dst) && layout.Covers(f.To, src)
 	return forward || backward
 }
 

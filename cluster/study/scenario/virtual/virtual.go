@@ -8,7 +8,6 @@ import (
 	"fmt"
 	mathrand "math/rand/v2"
 	"slices"
-	"strings"
 	"sync/atomic"
 	"time"
 
@@ -349,6 +348,3 @@ func (w *Backend) nodesIn(place string) (nodes []*node) {
 
 // partitioned reports whether a partition blocks traffic from src to dst.
 func (w *Backend) partitioned(src, dst string) bool { return w.link(src, dst).partitioned }
-
-// covers reports whether place names the given node or the Region that contains it.
-func covers(place, node string) bool { return place == node || strings.HasPrefix(node, place+"/") }

@@ -1,0 +1,4 @@
+package statedb
+
+// OK reports whether verification found no problems.
+func (r Report) OK() bool { return r.ChainOK && len(r.Problems) == 0 }

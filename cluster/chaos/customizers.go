@@ -10,6 +10,7 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster/chaos/requestgen"
 	"github.com/meridian-kms/meridian/internal/wake"
+	"github.com/meridian-kms/meridian/keyengine/keystate"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
@@ -176,7 +177,7 @@ func (c *customizer) changePrimary(ctx context.Context, region string) {
 // deleteReplicas schedules the deletion of replicas, and reports whether a clock advance has then deleted them.
 func (c *customizer) deleteReplicas(ctx context.Context, regions []string) bool {
 	for _, region := range regions {
-		if !c.reach(ctx, region, "PendingDeletion", func() { c.do(ctx, region, "ScheduleKeyDeletion") }) {
+		if !c.reach(ctx, region, keystate.PendingDeletion, func() { c.do(ctx, region, "ScheduleKeyDeletion") }) {
 			return false
 		}
 	}
@@ -197,7 +198,7 @@ func (c *customizer) reach(ctx context.Context, region, want string, change func
 		if state == want {
 			return true
 		}
-		isTransient := state == "Creating" || state == "Updating"
+		isTransient := state == keystate.Creating || state == keystate.Updating
 		if !isTransient {
 			change()
 		}

@@ -13,6 +13,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/check/clients"
 	"github.com/meridian-kms/meridian/cluster/check/history"
 	"github.com/meridian-kms/meridian/internal/wake"
+	"github.com/meridian-kms/meridian/keyengine/keystate"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
@@ -34,15 +35,6 @@ const (
 	lonePrimaryRole       // only a primary without replicas can be pending deletion, or get its first replica
 	primaryRole
 	replicaRole
-)
-
-// The key states that the tour visits or passes through.
-const (
-	enabled                = "Enabled"
-	disabled               = "Disabled"
-	pendingImport          = "PendingImport"
-	pendingDeletion        = "PendingDeletion"
-	pendingReplicaDeletion = "PendingReplicaDeletion"
 )
 
 // A tourClient takes one new key through its states, and sends it the operations for its kind in each.
@@ -139,11 +131,11 @@ func (t *tourClient) visitStates(ctx context.Context) {
 	all := slices.Concat(on, off)
 	const owner, crossAccount = false, true
 
-	t.enter(ctx, enabled)
+	t.enter(ctx, keystate.Enabled)
 	t.sendAll(ctx, all, crossAccount) // before a grant lets it in
-	unusable := []string{pendingDeletion, disabled}
+	unusable := []string{keystate.PendingDeletion, keystate.Disabled}
 	if t.spec.Kind == requestgen.Imported {
-		unusable = append(unusable, pendingImport)
+		unusable = append(unusable, keystate.PendingImport)
 	}
 	for _, state := range unusable {
 		t.enter(ctx, state)
@@ -151,7 +143,7 @@ func (t *tourClient) visitStates(ctx context.Context) {
 	}
 
 	// This comes last, so that a lone primary has stayed alone, and the final reads can use the key.
-	t.enter(ctx, enabled)
+	t.enter(ctx, keystate.Enabled)
 	for _, operations := range [][]*kmsapi.Operation{on, off} {
 		t.sendAll(ctx, operations, owner)
 		if t.spec.Kind == requestgen.Symmetric { // it has got all the settings
@@ -219,7 +211,7 @@ func (t *tourClient) sendAll(ctx context.Context, operations []*kmsapi.Operation
 	for _, op := range operations {
 		for _, variant := range requestgen.Variants(op) {
 			findsKey := variant == 0 || variant == requestgen.NamedKey // in a way of its own, which has its own checks
-			if !findsKey && (crossAccount || t.state != enabled) {
+			if !findsKey && (crossAccount || t.state != keystate.Enabled) {
 				continue
 			}
 			t.supply(ctx, op.Name)
@@ -254,7 +246,7 @@ func (t *tourClient) supply(ctx context.Context, operation string) {
 		return
 	}
 	state := t.state
-	t.enter(ctx, enabled)
+	t.enter(ctx, keystate.Enabled)
 	t.generator.Do(ctx, t.key, t.step(producer))
 	t.enter(ctx, state)
 }
@@ -292,27 +284,27 @@ func (t *tourClient) enter(ctx context.Context, state string) {
 // nextStep returns the write that brings the key closer to its role and to t.state, given its current state and
 // primary. The step is empty if the key is changing by itself.
 func (t *tourClient) nextStep(current, primary string) (next requestgen.Step, arrived bool) {
-	isDeletable := current == pendingDeletion || current == pendingReplicaDeletion
+	isDeletable := current == keystate.PendingDeletion || current == keystate.PendingReplicaDeletion
 	switch {
-	case current == enabled && primary != "" && primary != t.primary():
+	case current == keystate.Enabled && primary != "" && primary != t.primary():
 		next = t.step("UpdatePrimaryRegion")
 		next.Region = primary
 		next.Other = t.primary()
 		return next, false
-	case current == t.state, isDeletable && t.state == pendingDeletion:
+	case current == t.state, isDeletable && t.state == keystate.PendingDeletion:
 		return next, true
 	case isDeletable:
 		return t.step("CancelKeyDeletion"), false
-	case current == pendingImport:
+	case current == keystate.PendingImport:
 		return t.step("ImportKeyMaterial"), false
-	case current != enabled && current != disabled:
+	case current != keystate.Enabled && current != keystate.Disabled:
 		return next, false
 	}
 	return t.step(map[string]string{
-		enabled:         "EnableKey",
-		disabled:        "DisableKey",
-		pendingImport:   "DeleteImportedKeyMaterial",
-		pendingDeletion: "ScheduleKeyDeletion",
+		keystate.Enabled:         "EnableKey",
+		keystate.Disabled:        "DisableKey",
+		keystate.PendingImport:   "DeleteImportedKeyMaterial",
+		keystate.PendingDeletion: "ScheduleKeyDeletion",
 	}[t.state]), false
 }
 

@@ -6,6 +6,7 @@ import (
 
 	"github.com/meridian-kms/meridian/keyengine"
 	"github.com/meridian-kms/meridian/keyengine/family"
+	"github.com/meridian-kms/meridian/keyengine/keystate"
 )
 
 // Fill populates s from the key engine's inspection of a key.
@@ -74,7 +75,7 @@ func ownState(region string, i *keyengine.Inspection) *OwnState {
 		Grants:         i.Grants,
 	}
 	if local.Updating { // the primary is moving; also show the underlying state, unless that is Enabled
-		s.State = "Updating"
+		s.State = keystate.Updating
 		if local.State != family.Enabled {
 			s.State += ", " + local.State.String()
 		}

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/meridian-kms/meridian/keyengine/keystate"
 	"github.com/meridian-kms/meridian/region/adminapi"
 )
 
@@ -14,7 +15,7 @@ type member struct{ adminapi.KeyState }
 
 func (m member) key() ref { return ref{m.Shared.Account, m.KeyID} }
 
-func (m member) enabled() bool { return m.Own.State == "Enabled" }
+func (m member) enabled() bool { return m.Own.State == keystate.Enabled }
 
 // deleting reports whether the member is scheduled for deletion.
 func (m member) deleting() bool { return strings.HasSuffix(m.Own.State, "Deletion") }

@@ -14,6 +14,7 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/arn"
 	"github.com/meridian-kms/meridian/keyengine/family"
 	"github.com/meridian-kms/meridian/keyengine/identity"
+	"github.com/meridian-kms/meridian/keyengine/keystate"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 	"github.com/meridian-kms/meridian/keyengine/policy"
 	"github.com/meridian-kms/meridian/keyengine/rows"
@@ -150,7 +151,7 @@ func viewOf(name string, keys []*adminapi.KeyState) *keyengine.View {
 			Spec: k.Shared.Spec, Usage: k.Shared.Usage, Origin: k.Shared.Origin,
 			Current: material, Materials: []family.Material{{ID: material}},
 		}}
-		if k.Own.State == "Enabled" || k.Own.State == "Updating" {
+		if k.Own.State == keystate.Enabled || k.Own.State == keystate.Updating {
 			created.State = family.Enabled
 		}
 		apply(keyengine.FamilyEvent{Ref: keyengine.Ref{Account: owner, KeyID: k.KeyID}, Event: created})

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/meridian-kms/meridian/keyengine/arn"
+	"github.com/meridian-kms/meridian/keyengine/keystate"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 	"github.com/meridian-kms/meridian/keyengine/policy"
 	"github.com/meridian-kms/meridian/region"
@@ -126,7 +127,7 @@ func (d *diagnosis) checkAlias() {
 func (d *diagnosis) checkState() {
 	unusable := d.inTarget.Unusable
 	if d.request.NewGrant != nil {
-		unusable = d.replica.State != "Enabled" && d.replica.State != "Updating"
+		unusable = d.replica.State != keystate.Enabled && d.replica.State != keystate.Updating
 	}
 	if !unusable && !d.lacksMaterial {
 		return
@@ -135,12 +136,12 @@ func (d *diagnosis) checkState() {
 	enable := cliCommand("enable-key", d.ReadyIn, "--key-id", d.key.ID)
 	var fix string
 	switch {
-	case d.replica.State == "Creating":
+	case d.replica.State == keystate.Creating:
 		fix = "wait until the replica is Enabled"
 	case strings.HasSuffix(d.replica.State, "Deletion"):
 		state = "is pending deletion"
 		fix = d.command(risk, cliCommand("cancel-key-deletion", d.ReadyIn, "--key-id", d.key.ID), enable)
-	case strings.HasSuffix(d.replica.State, "Disabled"):
+	case strings.HasSuffix(d.replica.State, keystate.Disabled):
 		fix = d.command(risk, enable)
 	default:
 		state = "lacks key material"

@@ -10,6 +10,7 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster/internal/cloudtrail"
 	"github.com/meridian-kms/meridian/keyengine/arn"
+	"github.com/meridian-kms/meridian/keyengine/keystate"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 	"github.com/meridian-kms/meridian/region/adminapi"
 	"github.com/meridian-kms/meridian/region/api/audit"
@@ -188,7 +189,8 @@ func (c *check) newUse(q cloudtrail.Request) *Use {
 // retired reports whether a key has been disabled or deleted in the source Region.
 func (c *check) retired(key arn.Key) bool {
 	if k := c.source.find(key); k != nil {
-		return strings.HasSuffix(k.State, "Disabled") || strings.Contains(k.State, "Delet") // or pending deletion
+		isDeleted := strings.Contains(k.State, "Delet") // or pending deletion
+		return isDeleted || strings.HasSuffix(k.State, keystate.Disabled)
 	}
 	return !c.maybeOmitted && c.known[key.Account]
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/internal/faults/faultlog"
 	"github.com/meridian-kms/meridian/cluster/internal/faults/rules"
 	"github.com/meridian-kms/meridian/cluster/internal/view/report"
+	"github.com/meridian-kms/meridian/keyengine/keystate"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
@@ -178,7 +179,7 @@ func (c *classifier) observe(e *history.Entry, at replica) {
 	}
 	if e.Operation == "ReplicateKey" {
 		c.underway[replica{at.key, e.Request.ToRegion}] = e.End
-	} else if e.Response.State != "Creating" {
+	} else if e.Response.State != keystate.Creating {
 		delete(c.underway, at)
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/meridian-kms/meridian/keyengine/keystate"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
@@ -75,17 +76,18 @@ func (a *analysis) nextChange(f *family, t int64) int64 {
 // no Region can use it.
 func (a *analysis) checkTransientState(f *family, r *request, stable interval) {
 	state := r.Response.State
-	if state != "Updating" && state != "Creating" {
+	if state != keystate.Updating && state != keystate.Creating {
 		return
 	}
 	text := fmt.Sprintf("key %s is still %s in %s after the mark \"quiet\"", f.id, state, r.Region)
-	if state == "Updating" || r.End < f.restored {
+	if state == keystate.Updating || r.End < f.restored {
 		a.report(converged, text, r)
 		return
 	}
 	for _, use := range f.requests {
 		isCurrent := use.Start >= stable.start && use.End < stable.end && use.strong()
-		showsUsable := use.Response.State == "Enabled" || use.Operation == "Encrypt" || use.Operation == "Decrypt"
+		usesMaterial := use.Operation == "Encrypt" || use.Operation == "Decrypt"
+		showsUsable := usesMaterial || use.Response.State == keystate.Enabled
 		if isCurrent && use.ok() && showsUsable {
 			a.report(converged, text+", although "+use.Region+" can use it", use, r)
 			return
@@ -153,7 +155,7 @@ func (a *analysis) checkRole(f *family) {
 		}
 	}
 	for _, r := range f.requests {
-		primaryIsWaiting := r.Response.State == "PendingDeletion" && r.Response.Primary == r.Region
+		primaryIsWaiting := r.Response.State == keystate.PendingDeletion && r.Response.Primary == r.Region
 		guaranteed := r.End < f.guaranteedUntil // no restore or forced promotion has happened yet
 		if primaryIsWaiting && len(r.Response.Replicas) > 0 && guaranteed {
 			a.report(replicated, guarantee+f.id+" is PendingDeletion in "+r.Region+" and has replicas", r)
@@ -176,7 +178,7 @@ func (a *analysis) checkRole(f *family) {
 // replica can have been added afterwards.
 func (a *analysis) showsNoReplicas(f *family, r *request) bool {
 	deleted := r.Code == kmsapi.NotFoundException && a.isConclusiveNotFound(r, r.key)
-	if !deleted && r.Response.State != "PendingDeletion" {
+	if !deleted && r.Response.State != keystate.PendingDeletion {
 		return false
 	}
 	mayPrecedeKey := f.creation != nil && r.Start <= f.creation.End

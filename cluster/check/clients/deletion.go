@@ -3,6 +3,8 @@ package clients
 import (
 	"slices"
 	"time"
+
+	"github.com/meridian-kms/meridian/keyengine/keystate"
 )
 
 // This file models a key's deletion date as a register, which ScheduleKeyDeletion sets and CancelKeyDeletion clears.
@@ -67,7 +69,7 @@ func isCanceled(due *deadline, cancellations []*request) bool {
 func (a *analysis) deletionDate(m *member, r *request) *deadline {
 	f := m.family
 	due := a.newDeadline(r, r, waitingPeriod(r), 0)
-	if r.Response.State != "PendingReplicaDeletion" {
+	if r.Response.State != keystate.PendingReplicaDeletion {
 		return due
 	}
 	due.advance = nil

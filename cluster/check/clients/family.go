@@ -6,6 +6,7 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster/check/history"
 	"github.com/meridian-kms/meridian/keyengine/customkey"
+	"github.com/meridian-kms/meridian/keyengine/keystate"
 )
 
 // A family is one key in all Regions that can have it.
@@ -350,7 +351,7 @@ func (a *analysis) replicationGap(m *member, mark history.Mark) interval {
 		return gap
 	}
 	i := slices.IndexFunc(m.family.requests, func(r *request) bool {
-		return r.key == m && r.ok() && r.strong() && r.Start > mark.Until && r.Response.State != "Creating"
+		return r.key == m && r.ok() && r.strong() && r.Start > mark.Until && r.Response.State != keystate.Creating
 	})
 	if i >= 0 {
 		gap.end = min(gap.end, m.family.requests[i].End)

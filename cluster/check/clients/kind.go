@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/meridian-kms/meridian/cluster/check/history"
+	"github.com/meridian-kms/meridian/keyengine/keystate"
 )
 
 // A kind holds the properties of a key that never change. Empty strings stand for the defaults: AWS_KMS,
@@ -59,7 +60,7 @@ func (a *analysis) findKind(f *family) {
 		}
 		changesImport := r.ok() && r.op.changes(importedMaterials)
 		switch {
-		case changesImport || r.Response.Origin == external || r.Response.State == "PendingImport":
+		case changesImport || r.Response.Origin == external || r.Response.State == keystate.PendingImport:
 			f.imported = true
 			f.mayBeInStore = false
 		case showsKind: // AWS_KMS or a custom key store

@@ -7,6 +7,7 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster/check/history"
 	"github.com/meridian-kms/meridian/keyengine/customkey"
+	"github.com/meridian-kms/meridian/keyengine/keystate"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
@@ -90,7 +91,7 @@ func (a *analysis) wrongState(r *request) string {
 		return fmt.Sprintf("returned the key state %s, but it leaves this key %v", name, possible)
 	case shown&possible == 0:
 		return fmt.Sprintf("returned the key state %s, which this kind of key cannot have", name)
-	case name == unavailable && showsKind && new(kindOf(&r.Response)).isInKMS():
+	case name == keystate.Unavailable && showsKind && new(kindOf(&r.Response)).isInKMS():
 		return "returned the key state Unavailable, which only a key in a custom key store can have"
 	case shown == awaitingReplicas && !a.mayHaveReplicas(r):
 		return "returned the key state PendingReplicaDeletion, which only a primary key with replicas can have"

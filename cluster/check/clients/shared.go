@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/meridian-kms/meridian/cluster/check/history"
+	"github.com/meridian-kms/meridian/keyengine/keystate"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
@@ -69,7 +70,7 @@ func (f *family) provesPrimary(r *request) bool {
 
 // mayBeHandingOff reports whether r may show the roles of an unfinished handoff.
 func (f *family) mayBeHandingOff(r *request) bool {
-	return r.Response.State == "Updating" || (f.mayImport && r.Response.State == "PendingImport")
+	return r.Response.State == keystate.Updating || (f.mayImport && r.Response.State == keystate.PendingImport)
 }
 
 // atPrimary reports whether r was served by the acting primary.
@@ -292,7 +293,7 @@ func (f *family) mayJoinUnseen(r *request) bool {
 	hasGaps := len(f.gaps)+len(r.key.gaps)+len(f.members[r.Request.ToRegion].gaps) > 0
 	showsIdlePrimary := func(read *request) bool {
 		isEarlier := read.key == r.key && read.strong() && read.End < r.Start
-		return isEarlier && read.Response.Primary == r.Region && read.Response.State == "Enabled"
+		return isEarlier && read.Response.Primary == r.Region && read.Response.State == keystate.Enabled
 	}
 	return hasGaps || f.mayImport || !slices.ContainsFunc(f.requests, showsIdlePrimary)
 }

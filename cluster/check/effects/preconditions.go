@@ -7,6 +7,7 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster/check/clients"
 	"github.com/meridian-kms/meridian/keyengine/family"
+	"github.com/meridian-kms/meridian/keyengine/keystate"
 )
 
 // This file checks that a logged write should have been accepted. A client cannot tell the key's state and role at the
@@ -21,7 +22,7 @@ func (e *effect) checkPreconditions() error {
 	}
 	state := e.before.State.String()
 	if e.before.State == family.Enabled && e.before.Updating {
-		state = "Updating"
+		state = keystate.Updating
 	}
 	isPrimary := e.before.Shared.Primary == e.region
 	if err := cmp.Or(clients.CheckAccepts(e.operation, state, isPrimary), e.checkOtherRegions()); err != nil {

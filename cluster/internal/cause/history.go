@@ -11,6 +11,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/internal/cloudtrail"
 	"github.com/meridian-kms/meridian/cluster/internal/view/timeline"
 	"github.com/meridian-kms/meridian/keyengine/arn"
+	"github.com/meridian-kms/meridian/keyengine/keystate"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 	"github.com/meridian-kms/meridian/region/adminapi"
 )
@@ -105,12 +106,12 @@ func (f *failure) usedKey(ctx context.Context) (pastKey, *adminapi.KeyState) {
 
 // stateEvents lists the events that can put a key into each state. It is read-only.
 var stateEvents = map[string][]string{
-	"Creating":               {"ReplicaCreated"},
-	"Disabled":               {"KeyDisabled", "DeletionCancelled", "Returned"},
-	"PendingDeletion":        {"DeletionScheduled"},
-	"PendingReplicaDeletion": {"ReplicaDeletionAwaited"},
-	"Deleted":                {"KeyDeleted"},
-	"PendingImport": {
+	keystate.Creating:               {"ReplicaCreated"},
+	keystate.Disabled:               {"KeyDisabled", "DeletionCancelled", "Returned"},
+	keystate.PendingDeletion:        {"DeletionScheduled"},
+	keystate.PendingReplicaDeletion: {"ReplicaDeletionAwaited"},
+	"Deleted":                       {"KeyDeleted"},
+	keystate.PendingImport: {
 		"FamilyCreated", "ReplicaCreated", "ImportAwaited", "MaterialErased", "DeletionCancelled",
 	},
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/meridian-kms/meridian/keyengine"
 	"github.com/meridian-kms/meridian/keyengine/arn"
 	"github.com/meridian-kms/meridian/keyengine/keyspec"
+	"github.com/meridian-kms/meridian/keyengine/keystate"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 	"github.com/meridian-kms/meridian/region/adminapi"
 )
@@ -22,13 +23,13 @@ func (f *failure) wrongState(ctx context.Context) Explanation {
 	if e := f.wrongRole(s); e.Cause != "" {
 		return e
 	}
-	if target := k.in(f.parameter("primaryRegion", "replicaRegion")); target != nil && s.Own.State == "Enabled" {
+	if target := k.in(f.parameter("primaryRegion", "replicaRegion")); target != nil && s.Own.State == keystate.Enabled {
 		s = target
 	}
 
 	e := because("Key %s was %s in %s.", s.KeyID, s.Own.State, s.Region).and(f.origin(ctx, s))
 	ref := keyengine.Ref{Account: s.Shared.Account, KeyID: s.KeyID}
-	if s.Own.State != "Enabled" && f.doctor.LostPolicy(ctx, s.Region, ref) {
+	if s.Own.State != keystate.Enabled && f.doctor.LostPolicy(ctx, s.Region, ref) {
 		return e.and("It has returned from another Region with the default policy, which admits the whole account.").
 			then("Do not make it usable before it has its own policy.")
 	}
@@ -36,16 +37,16 @@ func (f *failure) wrongState(ctx context.Context) Explanation {
 		return e.then("Cancel a deletion in the Region where it was scheduled. Each replica has its own state.")
 	}
 	switch state, _, _ := strings.Cut(s.Own.State, ","); state { // "Updating" can be followed by another state
-	case "Disabled":
+	case keystate.Disabled:
 		return e.then("Call EnableKey in %s.%s", s.Region, ownState(s))
-	case "PendingDeletion", "PendingReplicaDeletion":
+	case keystate.PendingDeletion, keystate.PendingReplicaDeletion:
 		return e.then("Call CancelKeyDeletion and then EnableKey in %s, or use another key.%s", s.Region, ownState(s))
-	case "PendingImport":
+	case keystate.PendingImport:
 		return e.then("Call GetParametersForImport and ImportKeyMaterial in %s. "+
 			"Imported key material is not replicated, so each Region needs the same bytes.", s.Region)
-	case "Creating":
+	case keystate.Creating:
 		return e.and("The replica's key material had not arrived.").then(awaitReplica, s.Region)
-	case "Updating":
+	case keystate.Updating:
 		return e.and("UpdatePrimaryRegion was still moving the primary.").then(awaitReplica, s.Region)
 	}
 	return f.unavailableKey(s)

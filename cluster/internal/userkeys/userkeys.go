@@ -19,6 +19,7 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster/internal/client"
 	"github.com/meridian-kms/meridian/cluster/internal/view"
+	"github.com/meridian-kms/meridian/keyengine/keystate"
 	"github.com/meridian-kms/meridian/region/adminapi"
 	"github.com/meridian-kms/meridian/region/layout"
 )
@@ -154,7 +155,7 @@ func lossesWithin(keys []adminapi.KeyState, now time.Time, d time.Duration) (los
 			name += " (account " + key.Shared.Account + ")"
 		}
 		// The waiting period of such a primary begins as soon as it learns that its last replica is gone.
-		aboutToWait := strings.Contains(own.State, "PendingReplicaDeletion") && !hasReplica[key.KeyID]
+		aboutToWait := strings.Contains(own.State, keystate.PendingReplicaDeletion) && !hasReplica[key.KeyID]
 		window := time.Duration(own.WindowDays) * 24 * time.Hour
 		switch {
 		case isDue(own.DeletionAt), aboutToWait && window <= d:

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/meridian-kms/meridian/cluster/internal/view/timeline"
+	"github.com/meridian-kms/meridian/keyengine/keystate"
 	"github.com/meridian-kms/meridian/region/adminapi"
 )
 
@@ -90,7 +91,7 @@ func (a *Ability) setCryptoOps(s *adminapi.KeyState, inUse []string) {
 	a.Decrypt = Never
 	a.Sign = Never
 	works := No
-	if s.Own.State == "Enabled" || s.Own.State == "Updating" {
+	if s.Own.State == keystate.Enabled || s.Own.State == keystate.Updating {
 		works = Yes
 	} else {
 		a.Why = "the key is " + s.Own.State
@@ -164,14 +165,15 @@ func supportsRotation(s *adminapi.KeyState) bool {
 // manageable reports whether a key accepts management requests in this Region: it is enabled, and
 // not halted, recovering or handing off the primary role.
 func manageable(s *adminapi.KeyState) bool {
-	return s.Own.State == "Enabled" && s.Own.Halted == "" && len(s.Own.AwaitedRegions) == 0 && s.Shared.Handoff == ""
+	isWaiting := len(s.Own.AwaitedRegions) > 0 || s.Shared.Handoff != ""
+	return s.Own.State == keystate.Enabled && s.Own.Halted == "" && !isWaiting
 }
 
 // setPromote fills in Promote: whether the Region could become the key's primary.
 func (a *Ability) setPromote(s, primary *adminapi.KeyState) {
 	intact := s.Own.Complete && s.Own.Halted == "" && len(s.Own.AwaitedRegions) == 0
-	eligible := intact && slices.Contains([]string{"Enabled", "Disabled", "Updating"}, s.Own.State)
-	seenEnabled := func(k adminapi.ReplicaStatus) bool { return k.From == s.Region && k.State == "Enabled" }
+	eligible := intact && slices.Contains([]string{keystate.Enabled, keystate.Disabled, keystate.Updating}, s.Own.State)
+	seenEnabled := func(k adminapi.ReplicaStatus) bool { return k.From == s.Region && k.State == keystate.Enabled }
 	switch {
 	case s.Own.Role == "PRIMARY":
 		a.Promote = AlreadyPrimary
@@ -179,7 +181,7 @@ func (a *Ability) setPromote(s, primary *adminapi.KeyState) {
 		a.Promote = Forced
 	case primary != nil && primary.Shared.Handoff == s.Region: // a handoff to this Region is already in progress
 		a.Promote = Yes
-	case primary == nil, !manageable(primary), s.Own.State != "Enabled", !listed(primary.Shared, s.Region):
+	case primary == nil, !manageable(primary), s.Own.State != keystate.Enabled, !listed(primary.Shared, s.Region):
 		a.Promote = No
 	case slices.ContainsFunc(primary.Own.ReplicaStatuses, seenEnabled):
 		a.Promote = Yes

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/meridian-kms/meridian/keyengine/keystate"
 	"github.com/meridian-kms/meridian/region/adminapi"
 )
 
@@ -165,8 +166,8 @@ func imported(m adminapi.Imported) string {
 func formatPending(o adminapi.PendingMessage) string { return o.Kind + " to " + o.To }
 
 func formatKnownStatus(k adminapi.ReplicaStatus) string {
-	if k.Ready > 0 && k.State == "Enabled" { // State is the stored one, which the API shows as Updating
-		k.State = "Updating"
+	if k.Ready > 0 && k.State == keystate.Enabled { // State is the stored one, which the API shows as Updating
+		k.State = keystate.Updating
 	}
 	return fmt.Sprintf("%s: %d\n  %s at %s", k.From, k.StatusVersion, k.State, k.Applied)
 }

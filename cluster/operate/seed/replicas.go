@@ -77,7 +77,7 @@ func (w *replicaWaits) await(ctx context.Context, s seeder, k *Key, region strin
 		var d kmsapi.DescribeKeyResponse
 		err := s.call(ctx, region, "DescribeKey", &kmsapi.DescribeKeyRequest{KeyId: new(k.ID)}, &d)
 		switch {
-		case err == nil && *d.KeyMetadata.KeyState != "Creating":
+		case err == nil && *d.KeyMetadata.KeyState != kmsapi.KeyStateCreating:
 			return nil
 		case mayBeFinished && client.IsAPIError(err, kmsapi.AccessDeniedException):
 			return nil

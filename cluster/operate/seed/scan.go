@@ -14,6 +14,7 @@ import (
 	"github.com/meridian-kms/meridian/keyengine"
 	"github.com/meridian-kms/meridian/keyengine/arn"
 	"github.com/meridian-kms/meridian/keyengine/keyspec"
+	"github.com/meridian-kms/meridian/keyengine/keystate"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
@@ -153,8 +154,8 @@ func (s *scanner) readKey(ctx context.Context, x *source, aliases []string) erro
 		return err
 	}
 	switch state := text(m.KeyState); state {
-	case "Enabled", "Disabled", "PendingImport":
-	case "PendingDeletion", "PendingReplicaDeletion":
+	case keystate.Enabled, keystate.Disabled, keystate.PendingImport:
+	case keystate.PendingDeletion, keystate.PendingReplicaDeletion:
 		x.pendingDeletion = true
 	default:
 		s.changed.add(x.id, x.region, "the state %s becomes Enabled", state)
@@ -236,9 +237,9 @@ func (s *scanner) readMetadata(x *source, m *kmsapi.KeyMetadata) (err error) {
 		x.create.KeySpec, x.create.KeyUsage = optional[kmsapi.KeySpec](spec), m.KeyUsage
 	}
 	if text(m.Origin) == "EXTERNAL" {
-		x.create.Origin, x.pendingImport = m.Origin, state == "PendingImport"
+		x.create.Origin, x.pendingImport = m.Origin, state == keystate.PendingImport
 	}
-	x.disabled = state == "Disabled"
+	x.disabled = state == keystate.Disabled
 	x.engine, err = newDryRun(x.region, x.to, x.id, x.create)
 	return err
 }

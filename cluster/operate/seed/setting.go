@@ -10,6 +10,7 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/arn"
 	"github.com/meridian-kms/meridian/keyengine/family"
 	"github.com/meridian-kms/meridian/keyengine/keyspec"
+	"github.com/meridian-kms/meridian/keyengine/keystate"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 	"github.com/meridian-kms/meridian/keyengine/policy"
 	"github.com/meridian-kms/meridian/region/adminapi"
@@ -63,9 +64,9 @@ func storedSettings(region string, key adminapi.KeySettings, listed bool, polici
 		description:     meta.Description,
 		policy:          &key.Policy,
 		aliases:         key.Aliases,
-		disabled:        state == "Disabled",
-		pendingImport:   state == "PendingImport",
-		pendingDeletion: state == "PendingDeletion" || state == "PendingReplicaDeletion",
+		disabled:        state == keystate.Disabled,
+		pendingImport:   state == keystate.PendingImport,
+		pendingDeletion: state == keystate.PendingDeletion || state == keystate.PendingReplicaDeletion,
 	}
 	primary := region
 	if c := meta.MultiRegionConfiguration; c != nil {
@@ -122,13 +123,13 @@ func (m member) settings(policies canonicalPolicies) []setting {
 func (m member) state() string {
 	switch {
 	case m.pendingDeletion:
-		return "PendingDeletion"
+		return keystate.PendingDeletion
 	case m.pendingImport:
-		return "PendingImport"
+		return keystate.PendingImport
 	case m.disabled:
-		return "Disabled"
+		return keystate.Disabled
 	}
-	return "Enabled"
+	return keystate.Enabled
 }
 
 func canonicalGrant(g *kmsapi.CreateGrantRequest) string {

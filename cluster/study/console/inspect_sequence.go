@@ -5,6 +5,7 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster/internal/faults/faultlog"
 	"github.com/meridian-kms/meridian/cluster/internal/view/timeline"
+	"github.com/meridian-kms/meridian/keyengine/keystate"
 	"github.com/meridian-kms/meridian/region/adminapi"
 )
 
@@ -83,7 +84,7 @@ func stepsOf(events []*indexedEvent, requestID string) []sequenceStep {
 		}
 		switch {
 		case !changesKey:
-		case c.newState == "Creating", c.newState == "Updating":
+		case c.newState == keystate.Creating, c.newState == keystate.Updating:
 			transient[e.Region] = true
 		default:
 			delete(transient, e.Region)

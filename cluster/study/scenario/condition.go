@@ -17,6 +17,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/study/scenario/world"
 	"github.com/meridian-kms/meridian/internal/jsonpath"
 	"github.com/meridian-kms/meridian/keyengine/arn"
+	"github.com/meridian-kms/meridian/keyengine/keystate"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
@@ -117,8 +118,8 @@ const missing = "missing"
 // keyStateNames returns the key states that a condition may test for.
 func keyStateNames() []string {
 	return []string{
-		missing, "Creating", "Enabled", "Disabled", "PendingDeletion", "PendingImport",
-		"PendingReplicaDeletion", "Updating", "Unavailable",
+		missing, keystate.Creating, keystate.Enabled, keystate.Disabled, keystate.PendingDeletion,
+		keystate.PendingImport, keystate.PendingReplicaDeletion, keystate.Updating, keystate.Unavailable,
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/meridian-kms/meridian/internal/jsonpath"
+	"github.com/meridian-kms/meridian/keyengine/keystate"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
@@ -31,10 +32,10 @@ func (invariantsCondition) holds(ctx context.Context, r *runner) (bool, string, 
 			}
 			role, _ := jsonpath.At(out, "KeyMetadata.MultiRegionConfiguration.MultiRegionKeyType")
 			state, _ := jsonpath.At(out, "KeyMetadata.KeyState")
-			if role == "PRIMARY" && state != "Updating" { // two Regions may report the role while it moves
+			if role == "PRIMARY" && state != keystate.Updating { // two Regions may report the role while it moves
 				primaries = append(primaries, region)
 			}
-			if state != "Enabled" {
+			if state != keystate.Enabled {
 				continue
 			}
 			if failure, err := r.decryptAll(ctx, k, region); failure != "" || err != nil {

@@ -13,6 +13,7 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/arn"
 	"github.com/meridian-kms/meridian/keyengine/family"
 	"github.com/meridian-kms/meridian/keyengine/keyspec"
+	"github.com/meridian-kms/meridian/keyengine/keystate"
 	"github.com/meridian-kms/meridian/keyengine/policy"
 	"github.com/meridian-kms/meridian/region/adminapi"
 	"github.com/meridian-kms/meridian/replication/check/modelcheck"
@@ -97,7 +98,10 @@ func (t *togetherAction) checkModeled(ctx context.Context, r *runner, k *startin
 	case k.Pending != "" && !slices.Contains(k.members[k.Primary].Held, k.Pending):
 		return unmodeled("a primary with the key material that is pending rotation: import it there", "it lacks that")
 	}
-	states := []string{"Enabled", "Disabled", "PendingImport", "PendingDeletion", "PendingReplicaDeletion"}
+	states := []string{
+		keystate.Enabled, keystate.Disabled, keystate.PendingImport, keystate.PendingDeletion,
+		keystate.PendingReplicaDeletion,
+	}
 	for region, own := range k.members {
 		expires := func(m adminapi.Imported) bool { return isDue(m.ValidTo) && slices.Contains(own.Held, m.ID) }
 		switch {

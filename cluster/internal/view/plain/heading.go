@@ -10,6 +10,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/internal/view/logevent"
 	"github.com/meridian-kms/meridian/cluster/internal/view/timeline"
 	"github.com/meridian-kms/meridian/internal/escape"
+	"github.com/meridian-kms/meridian/keyengine/keystate"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
@@ -90,7 +91,7 @@ func (t *Narrator) observableChanges(e *timeline.Entry, data *logevent.Data) []s
 		// A Region that has lost its log rebuilds a primary with the events that otherwise create a replica.
 		record := cmp.Or(data.Record, t.records[keyInRegion(e)])
 		if record != nil && record.Primary == e.Region {
-			return []string{"primary is " + cmp.Or(data.State, "Creating")}
+			return []string{"primary is " + cmp.Or(data.State, keystate.Creating)}
 		}
 	}
 	if internalHeadings[data.Type] != "" {

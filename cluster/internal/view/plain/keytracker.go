@@ -5,6 +5,7 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster/internal/view/logevent"
 	"github.com/meridian-kms/meridian/cluster/internal/view/timeline"
+	"github.com/meridian-kms/meridian/keyengine/keystate"
 )
 
 // deleted is the state of a key that DescribeKey no longer finds.
@@ -108,21 +109,21 @@ func (k trackedKey) evolve(e *timeline.Entry, data *logevent.Data) trackedKey {
 	case logevent.FamilyCreated, logevent.ReplicaCompleted:
 		k.state = data.State
 	case logevent.ReplicaCreated:
-		k.state, k.updating = "Creating", false
+		k.state, k.updating = keystate.Creating, false
 	case logevent.KeyEnabled:
-		k.state = "Enabled"
+		k.state = keystate.Enabled
 	case logevent.KeyDisabled, logevent.DeletionCancelled:
-		k.state = "Disabled"
+		k.state = keystate.Disabled
 	case logevent.ImportAwaited:
-		k.state = "PendingImport"
+		k.state = keystate.PendingImport
 	case logevent.DeletionScheduled:
-		k.state = "PendingDeletion"
+		k.state = keystate.PendingDeletion
 	case logevent.ReplicaDeletionAwaited:
-		k.state = "PendingReplicaDeletion"
+		k.state = keystate.PendingReplicaDeletion
 	case logevent.KeyDeleted, logevent.Orphaned, logevent.ReplicaRefused:
 		k.state = deleted
 	case logevent.HandoffBegun, logevent.Frozen: // only an enabled key enters a handoff
-		k.state, k.updating = "Enabled", true
+		k.state, k.updating = keystate.Enabled, true
 	case logevent.HandoffAborted, logevent.Thawed, logevent.PrimaryTaken, logevent.PrimaryForced,
 		logevent.PrimaryResumed, logevent.Returned:
 		k.updating = false
@@ -134,10 +135,10 @@ func (t keyTracker) describe(id resource) description {
 	k := t.keys[id]
 	d := description{state: k.state}
 	switch {
-	case k.updating && k.state == "Enabled":
-		d.state = "Updating"
-	case t.disconnected[k.store] && (k.state == "Enabled" || k.state == "Disabled"):
-		d.state = "Unavailable"
+	case k.updating && k.state == keystate.Enabled:
+		d.state = keystate.Updating
+	case t.disconnected[k.store] && (k.state == keystate.Enabled || k.state == keystate.Disabled):
+		d.state = keystate.Unavailable
 	}
 	if !k.record.Multi || k.state == deleted {
 		return d

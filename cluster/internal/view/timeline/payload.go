@@ -6,6 +6,7 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster/internal/view/logevent"
 	"github.com/meridian-kms/meridian/internal/escape"
+	"github.com/meridian-kms/meridian/keyengine/keystate"
 	"github.com/meridian-kms/meridian/region/adminapi"
 )
 
@@ -59,7 +60,7 @@ func summary(e *adminapi.Event, data *logevent.Data) string {
 	case logevent.StatusReceived:
 		switch s := data.Status; { // Applied is the key record version that the replica has
 		case s == nil:
-		case s.Ready > 0 && s.State == "Enabled": // State is the stored one, which the API shows as Updating
+		case s.Ready > 0 && s.State == keystate.Enabled: // State is the stored one, which the API shows as Updating
 			add("%d: Updating at %s, consents to attempt %d", s.SV, s.Applied, s.Ready)
 		default:
 			add("%d: %s at %s", s.SV, s.State, s.Applied)

@@ -11,6 +11,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/internal/view"
 	"github.com/meridian-kms/meridian/cluster/study/scenario/world"
 	"github.com/meridian-kms/meridian/keyengine/keyspec"
+	"github.com/meridian-kms/meridian/keyengine/keystate"
 	"github.com/meridian-kms/meridian/region/api/sigv4"
 	"github.com/meridian-kms/meridian/region/layout"
 	"github.com/meridian-kms/meridian/region/peer/fault"
@@ -133,12 +134,12 @@ func (r *replay) recreate(id string, observations []*observation) {
 		}
 		if region.Name != row.Primary {
 			r.add(requestStep(row.Primary, "ReplicateKey", key, field{"ReplicaRegion", region.Name}))
-			r.awaitState(member{id, region.Name}, "Enabled", "REPLICA")
+			r.awaitState(member{id, region.Name}, keystate.Enabled, "REPLICA")
 		}
 		switch cell.State {
-		case "Disabled":
+		case keystate.Disabled:
 			changes = append(changes, requestStep(region.Name, "DisableKey", key))
-		case "PendingDeletion", "PendingReplicaDeletion":
+		case keystate.PendingDeletion, keystate.PendingReplicaDeletion:
 			changes = append(changes, requestStep(region.Name, "ScheduleKeyDeletion", key))
 		}
 	}
@@ -269,7 +270,7 @@ func (r *replay) awaitStates(o *observation) {
 			cell, _ := o.member(id, region.Name)
 			switch {
 			case cell == nil || cell.Requested:
-			case cell.State == "Creating" || cell.State == "Updating": // a wait could miss it
+			case cell.State == keystate.Creating || cell.State == keystate.Updating: // a wait could miss it
 				delete(r.states, m)
 			default:
 				r.awaitState(m, cell.State, cell.Role)

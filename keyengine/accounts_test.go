@@ -14,34 +14,34 @@ const appSession = "arn:aws:sts::111122223333:assumed-role/app/s"
 
 // useIdentity makes the administrator's requests, and those that the result modifies, use an
 // identity file.
-func (w *roleFixture) useIdentity(file string) func(keyengine.Facts) keyengine.Facts {
+func (r *roleFixture) useIdentity(file string) func(keyengine.Facts) keyengine.Facts {
 	d, err := identity.Parse([]byte(file))
 	if err != nil {
-		w.t.Fatal(err)
+		r.t.Fatal(err)
 	}
 	apply := func(f keyengine.Facts) keyengine.Facts {
 		f.Identify = func(name string) (string, bool) { return d.Identify("aws", name) }
 		f.Auth.Accounts = d
 		return f
 	}
-	w.admin = apply(w.admin)
+	r.admin = apply(r.admin)
 	return apply
 }
 
 // setRole gives the role "app" a unique ID, or deletes the role if id is empty.
-func (w *roleFixture) setRole(id string) {
-	w.iam[app] = id
+func (r *roleFixture) setRole(id string) {
+	r.iam[app] = id
 	role := `{name: app, id: ` + id + `, trustPolicy: {Statement: {Effect: Allow, Principal: "*", Action: "sts:*"}}}`
 	if id == "" {
 		role = ""
 	}
-	w.useIdentity(`accounts: [{id: "111122223333", roles: [` + role + `]}]`)
+	r.useIdentity(`accounts: [{id: "111122223333", roles: [` + role + `]}]`)
 }
 
-func (w *roleFixture) fails(f keyengine.Facts, op, body, want string) {
-	w.t.Helper()
-	if got := message(w.try(w.t, w.s, f, op, body)); got != want {
-		w.t.Errorf("%s %s:\n got %s\nwant %s", op, body, got, want)
+func (r *roleFixture) fails(f keyengine.Facts, op, body, want string) {
+	r.t.Helper()
+	if got := message(r.try(r.t, r.s, f, op, body)); got != want {
+		r.t.Errorf("%s %s:\n got %s\nwant %s", op, body, got, want)
 	}
 }
 
@@ -49,9 +49,9 @@ func grantTo(grantee, retiring string) string {
 	return `{"KeyId":"$k1","GranteePrincipal":"` + grantee + `","RetiringPrincipal":"` + retiring + `","Operations":["DescribeKey"],"Name":"n"}`
 }
 
-func (w *roleFixture) createGrant(grantee, retiring string) string {
-	w.t.Helper()
-	return *w.as(w.admin, "CreateGrant", grantTo(grantee, retiring)).(*kmsapi.CreateGrantResponse).GrantId
+func (r *roleFixture) createGrant(grantee, retiring string) string {
+	r.t.Helper()
+	return *r.as(r.admin, "CreateGrant", grantTo(grantee, retiring)).(*kmsapi.CreateGrantResponse).GrantId
 }
 
 // TestGrantToSessionIsBoundToRoleID follows a recording of AWS from September 2026.

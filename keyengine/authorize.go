@@ -129,34 +129,34 @@ func (v *View) deniedMissing(f Facts, op string, r policy.Resource) error {
 	return hard.enforce(kmsapi.CheckMissingKey, &q, d, "")
 }
 
-func (a *AuthRequest) evaluate(q *policy.Request, p *policy.Policies) policy.Decision {
+func (a *AuthRequest) evaluate(r *policy.Request, p *policy.Policies) policy.Decision {
 	switch {
 	case a.Evaluate != nil:
-		return a.Evaluate(q, p)
+		return a.Evaluate(r, p)
 	case a.Explain:
-		return policy.Explain(q, p)
+		return policy.Explain(r, p)
 	}
-	return policy.Evaluate(q, p)
+	return policy.Evaluate(r, p)
 }
 
 // enforce reports a policy decision to the OnDecision callback and turns a denial into
 // AccessDeniedException. The note is prepended to the error message.
-func (a *AuthRequest) enforce(check kmsapi.Check, q *policy.Request, d policy.Decision, note string) error {
+func (a *AuthRequest) enforce(check kmsapi.Check, r *policy.Request, d policy.Decision, note string) error {
 	if d.Allowed && a.OnDecision == nil {
 		return nil
 	}
 	message := ""
 	if !d.Allowed {
-		message = note + d.Message(q)
+		message = note + d.Message(r)
 	}
 	// Audit-only mode still rejects operations that never work across accounts.
 	soft := a.AuditOnly && !d.Allowed && d.Reason != policy.NoCrossAccount
 	if a.OnDecision != nil {
 		a.OnDecision(AuthDecision{
-			Action:    q.Action,
-			Resource:  q.Resource.ARN,
-			Account:   q.Resource.Account,
-			Principal: q.Principal.ARN,
+			Action:    r.Action,
+			Resource:  r.Resource.ARN,
+			Account:   r.Resource.Account,
+			Principal: r.Principal.ARN,
 			Decision:  d,
 			Message:   message,
 			AuditOnly: soft,
@@ -167,9 +167,9 @@ func (a *AuthRequest) enforce(check kmsapi.Check, q *policy.Request, d policy.De
 	}
 	denial := &kmsapi.Denial{
 		Check:    check,
-		Action:   q.Action,
-		Resource: q.Resource.ARN,
-		AtMillis: q.Now,
+		Action:   r.Action,
+		Resource: r.Resource.ARN,
+		AtMillis: r.Now,
 		Reason:   d.Reason.String(),
 	}
 	return &kmsapi.Error{Code: kmsapi.AccessDeniedException, Message: message, Denial: denial}

@@ -13,10 +13,10 @@ import (
 const other = "444455556666" // a second AWS account
 
 // caller returns Facts for a principal that has one IAM policy for each of the statements.
-func (w *fixture) caller(t *testing.T, kind policy.Kind, name, acct string, in kmsapi.Input, statements ...string) keyengine.Facts {
+func (fx *fixture) caller(t *testing.T, kind policy.Kind, name, acct string, in kmsapi.Input, statements ...string) keyengine.Facts {
 	t.Helper()
 	who := &policy.Principal{Kind: kind, Account: acct, ARN: "arn:aws:iam::" + acct + ":" + name}
-	f := w.facts(acct)
+	f := fx.facts(acct)
 	f.Caller.ARN = who.ARN
 	own := new(policy.Policies)
 	for _, s := range statements {
@@ -31,45 +31,45 @@ func (w *fixture) caller(t *testing.T, kind policy.Kind, name, acct string, in k
 }
 
 // try runs an operation as the caller in f, with authorization, and returns only the error.
-func (w *fixture) try(t *testing.T, s *testRegion, f keyengine.Facts, op, body string) error {
+func (fx *fixture) try(t *testing.T, r *testRegion, f keyengine.Facts, op, body string) error {
 	t.Helper()
-	_, err := w.attempt(t, s, f, op, body)
+	_, err := fx.attempt(t, r, f, op, body)
 	return err
 }
 
-func (w *fixture) attempt(t *testing.T, s *testRegion, f keyengine.Facts, op, body string) (any, error) {
+func (fx *fixture) attempt(t *testing.T, r *testRegion, f keyengine.Facts, op, body string) (any, error) {
 	t.Helper()
 	operation, ok := kmsapi.Lookup(op)
 	if !ok {
 		t.Fatalf("no operation %s", op)
 	}
 	in := operation.New()
-	if err := in.UnmarshalJSON([]byte(w.expand(body))); err != nil {
+	if err := in.UnmarshalJSON([]byte(fx.expand(body))); err != nil {
 		t.Fatal(err)
 	}
 	a := *f.Auth
-	a.Input, f.Auth, f.Now = in, &a, w.time(s)
+	a.Input, f.Auth, f.Now = in, &a, fx.time(r)
 	if re, ok := in.(*kmsapi.ReEncryptRequest); ok {
-		if _, err := s.view().Use(f, "ReEncryptFrom", *re.SourceKeyId); err != nil {
+		if _, err := r.view().Use(f, "ReEncryptFrom", *re.SourceKeyId); err != nil {
 			return nil, err
 		}
-		return s.view().Use(f, "ReEncryptTo", *re.DestinationKeyId)
+		return r.view().Use(f, "ReEncryptTo", *re.DestinationKeyId)
 	}
-	c, ok := w.command(s, op, in)
+	c, ok := fx.command(r, op, in)
 	if !ok {
-		return read(s.view(), f, op, in)
+		return read(r.view(), f, op, in)
 	}
-	d, err := keyengine.Decide(s.view(), f, c)
+	d, err := keyengine.Decide(r.view(), f, c)
 	if err != nil {
 		return nil, err
 	}
 	for _, m := range d.Materials {
-		s.rows.Put(keyengine.SecretKey(m.ID), []byte{0x82, 1, 0x40})
+		r.rows.Put(keyengine.SecretKey(m.ID), []byte{0x82, 1, 0x40})
 	}
 	for _, e := range d.Events {
-		keyengine.Evolve(s.rows, s.place, e)
+		keyengine.Evolve(r.rows, r.place, e)
 	}
-	s.log = append(s.log, d.Events...)
+	r.log = append(r.log, d.Events...)
 	return d.Reply, nil
 }
 
@@ -367,7 +367,7 @@ func TestAuditOnlyMode(t *testing.T) {
 	w.must(t, "us-east-1", "CreateKey", `{}`)
 	var decisions []keyengine.AuthDecision
 	f := w.caller(t, policy.User, "user/u", account, nil)
-	f.Auth.AuditOnly, f.Auth.OnDecision = true, func(j keyengine.AuthDecision) { decisions = append(decisions, j) }
+	f.Auth.AuditOnly, f.Auth.OnDecision = true, func(d keyengine.AuthDecision) { decisions = append(decisions, d) }
 	if err := w.try(t, s, f, "DisableKey", `{"KeyId":"$k1"}`); err != nil {
 		t.Fatal(err)
 	}
@@ -405,7 +405,7 @@ func TestExplainReportsNearMisses(t *testing.T) {
 	w.must(t, "us-east-1", "CreateGrant", `{"KeyId":"$k1","GranteePrincipal":"arn:aws:iam::111122223333:user/u","Operations":["Encrypt"]}`)
 	f := w.caller(t, policy.User, "user/u", account, nil, `{"Sid":"Office","Effect":"Allow","Action":"kms:Encrypt","Resource":"*","Condition":{"StringEquals":{"kms:RequestAlias":"alias/x"}}}`)
 	var decisions keyengine.AuthDecision
-	f.Auth.Explain, f.Auth.OnDecision = true, func(j keyengine.AuthDecision) { decisions = j }
+	f.Auth.Explain, f.Auth.OnDecision = true, func(d keyengine.AuthDecision) { decisions = d }
 	f.Auth.HideGrant = func(_ keyengine.GrantRef, age int64) bool { return age < 1000 }
 	if err := w.try(t, s, f, "Encrypt", `{"KeyId":"$k1","Plaintext":"eA=="}`); codeOf(err) != kmsapi.AccessDeniedException {
 		t.Fatal(err)

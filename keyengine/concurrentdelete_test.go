@@ -18,11 +18,11 @@ type racingReader struct {
 	gone []byte
 }
 
-func (m racingReader) Get(key []byte) ([]byte, bool) {
-	if bytes.HasPrefix(key, m.gone) {
+func (r racingReader) Get(key []byte) ([]byte, bool) {
+	if bytes.HasPrefix(key, r.gone) {
 		return nil, false
 	}
-	return m.Reader.Get(key)
+	return r.Reader.Get(key)
 }
 
 // TestConcurrentDeletionDuringRequest checks that a grant or key deleted in the middle of a request

@@ -73,13 +73,13 @@ func (s state) expireReplies(at int64) (more bool) {
 	return len(oldest) == expireBatchSize
 }
 
-func (s state) cacheReply(at int64, a CommandReply) {
-	if old, ok := load[dedupEntry](s, replyRow(a.Dedup)); ok {
-		s.Delete(expiryRow(old.Until, a.Dedup))
+func (s state) cacheReply(at int64, r CommandReply) {
+	if old, ok := load[dedupEntry](s, replyRow(r.Dedup)); ok {
+		s.Delete(expiryRow(old.Until, r.Dedup))
 	}
 	until := at + DedupWindow
-	s.put(replyRow(a.Dedup), &dedupEntry{Operation: a.Operation, Reply: a.Reply, Until: until})
-	s.mark(expiryRow(until, a.Dedup))
+	s.put(replyRow(r.Dedup), &dedupEntry{Operation: r.Operation, Reply: r.Reply, Until: until})
+	s.mark(expiryRow(until, r.Dedup))
 }
 
 // CachedReply returns the operation name and response cached under a deduplication key.

@@ -13,8 +13,8 @@ import (
 const minHandoffTimeout = 30_000
 
 // live reports whether the key exists in this Region and has not been deleted.
-func live(l *family.MemberState) bool {
-	return l != nil && l.State != family.None && l.State != family.Deleted
+func live(s *family.MemberState) bool {
+	return s != nil && s.State != family.None && s.State != family.Deleted
 }
 
 // putFamily stores a key's lifecycle and replication state, and is the only writer of those rows
@@ -70,12 +70,12 @@ func (s state) deleteKeyRows(ref Ref) {
 
 // obligationRows returns a key's rows in the index of pending replication, one for each Region that
 // must be sent an update.
-func obligationRows(p Place, ref Ref, l *family.MemberState) [][]byte {
-	if l.State == family.None {
+func obligationRows(p Place, ref Ref, s *family.MemberState) [][]byte {
+	if s.State == family.None {
 		return nil
 	}
 	var keys [][]byte
-	for _, o := range family.Obligations(p.Region, l) {
+	for _, o := range family.Obligations(p.Region, s) {
 		if k := obligationRow(o.To, ref); !containsKey(keys, k) {
 			keys = append(keys, k)
 		}
@@ -84,8 +84,8 @@ func obligationRows(p Place, ref Ref, l *family.MemberState) [][]byte {
 }
 
 // dueRows returns a key's row in the index of scheduled work, or nothing if no work is scheduled.
-func dueRows(p Place, ref Ref, l *family.MemberState) [][]byte {
-	at, ok := dueAt(p, l)
+func dueRows(p Place, ref Ref, s *family.MemberState) [][]byte {
+	at, ok := dueAt(p, s)
 	if !ok {
 		return nil
 	}
@@ -125,12 +125,12 @@ func dueAt(p Place, key *family.MemberState) (at int64, ok bool) {
 	return at, ok
 }
 
-func isPrimary(p Place, l *family.MemberState) bool { return l.Shared.Primary == p.Region }
+func isPrimary(p Place, s *family.MemberState) bool { return s.Shared.Primary == p.Region }
 
 // autoRotates reports whether the key's current state allows an automatic rotation to start.
-func autoRotates(p Place, l *family.MemberState) bool {
-	return l.State == family.Enabled && !l.Updating && l.Halted == "" && !l.Suspended && isPrimary(p, l) &&
-		l.Shared.Rotation.Enabled && l.Shared.Pending.IsZero()
+func autoRotates(p Place, s *family.MemberState) bool {
+	return s.State == family.Enabled && !s.Updating && s.Halted == "" && !s.Suspended && isPrimary(p, s) &&
+		s.Shared.Rotation.Enabled && s.Shared.Pending.IsZero()
 }
 
 func (e FamilyEvent) evolve(s state) {

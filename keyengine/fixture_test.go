@@ -68,103 +68,103 @@ func newFixture(regions ...string) *fixture {
 }
 
 // load replaces the Region's log, and rebuilds its rows without their secrets.
-func (s *testRegion) load(log ...keyengine.Event) {
-	s.rows, s.log = new(rows.Memory), log
+func (r *testRegion) load(log ...keyengine.Event) {
+	r.rows, r.log = new(rows.Memory), log
 	for _, e := range log {
-		keyengine.Evolve(s.rows, s.place, e)
+		keyengine.Evolve(r.rows, r.place, e)
 	}
 }
 
 // storeAtLevel gives the Region the log of an earlier release, which wrote each event as downgrade returns it.
-func (s *testRegion) storeAtLevel(level uint32, downgrade func(keyengine.Event) keyengine.Event) {
+func (r *testRegion) storeAtLevel(level uint32, downgrade func(keyengine.Event) keyengine.Event) {
 	log := []keyengine.Event{keyengine.LevelRaised{Level: level}}
-	for _, e := range s.log[1:] {
+	for _, e := range r.log[1:] {
 		log = append(log, downgrade(e))
 	}
-	s.load(log...)
+	r.load(log...)
 }
 
-func (s *testRegion) view() *keyengine.View { return keyengine.NewView(s.rows, s.place) }
+func (r *testRegion) view() *keyengine.View { return keyengine.NewView(r.rows, r.place) }
 
-func (w *fixture) facts(acct string) keyengine.Facts {
+func (fx *fixture) facts(acct string) keyengine.Facts {
 	return keyengine.Facts{
-		Now: w.now, RequestID: "r", HandoffTimeout: 30_000, DeletionDelay: w.deletionDelay,
-		Regions: w.cluster,
+		Now: fx.now, RequestID: "r", HandoffTimeout: 30_000, DeletionDelay: fx.deletionDelay,
+		Regions: fx.cluster,
 		Caller:  kmsapi.Principal{Account: acct, ARN: "arn:aws:iam::" + acct + ":root", AccessKeyID: "test"},
 	}
 }
 
 // factsAt returns Facts whose time includes the Region's clock offset.
-func (w *fixture) factsAt(s *testRegion, acct string) keyengine.Facts {
-	f := w.facts(acct)
-	f.Now = w.time(s)
+func (fx *fixture) factsAt(r *testRegion, acct string) keyengine.Facts {
+	f := fx.facts(acct)
+	f.Now = fx.time(r)
 	return f
 }
 
 // time returns the fixture's clock plus the Region's clock offset.
-func (w *fixture) time(s *testRegion) int64 { return w.now + s.view().ClockOffset() }
+func (fx *fixture) time(r *testRegion) int64 { return fx.now + r.view().ClockOffset() }
 
 // decide runs a command, stores the secrets that it accepted, and applies and logs its events.
-func (w *fixture) decide(s *testRegion, acct string, c keyengine.Command) (keyengine.Decision, error) {
-	if w.watch != nil {
-		w.watch(s, c, w.factsAt(s, acct))
+func (fx *fixture) decide(r *testRegion, acct string, c keyengine.Command) (keyengine.Decision, error) {
+	if fx.watch != nil {
+		fx.watch(r, c, fx.factsAt(r, acct))
 	}
-	d, err := keyengine.Decide(s.view(), w.factsAt(s, acct), c)
+	d, err := keyengine.Decide(r.view(), fx.factsAt(r, acct), c)
 	if err != nil {
 		return d, err
 	}
 	for _, m := range d.Materials {
-		s.rows.Put(keyengine.SecretKey(m.SecretID()), canonical.Marshal(keyengine.SecretRow{Leaf: m.Leaf, Wrapped: m.ID[:4]}))
+		r.rows.Put(keyengine.SecretKey(m.SecretID()), canonical.Marshal(keyengine.SecretRow{Leaf: m.Leaf, Wrapped: m.ID[:4]}))
 	}
 	for _, e := range d.Events {
-		keyengine.Evolve(s.rows, s.place, e)
+		keyengine.Evolve(r.rows, r.place, e)
 		if created, ok := e.(keyengine.GrantCreated); ok && created.Grant.Name != "" {
-			w.renameGrant(created.GrantID)
+			fx.renameGrant(created.GrantID)
 		}
 	}
-	s.log = append(s.log, d.Events...)
+	r.log = append(r.log, d.Events...)
 	return d, nil
 }
 
-func (w *fixture) newKeyID(multi bool) string {
-	w.keys++
+func (fx *fixture) newKeyID(multi bool) string {
+	fx.keys++
 	var u [16]byte
-	u[15] = byte(w.keys)
-	u[14] = byte(w.keys >> 8)
-	u[13] = byte(w.keys >> 16)
+	u[15] = byte(fx.keys)
+	u[14] = byte(fx.keys >> 8)
+	u[13] = byte(fx.keys >> 16)
 	id := arn.NewKeyID(u, multi)
-	w.names[fmt.Sprintf("$k%d", w.keys)] = id
+	fx.names[fmt.Sprintf("$k%d", fx.keys)] = id
 	return id
 }
 
-func (w *fixture) newMaterial(s *testRegion) keyengine.NewMaterial {
-	w.secrets++
-	id := family.MaterialID(sha256.Sum256(fmt.Append(nil, "material", w.secrets)))
-	w.names[fmt.Sprintf("$m%d", w.secrets)] = id.String()
+func (fx *fixture) newMaterial(r *testRegion) keyengine.NewMaterial {
+	fx.secrets++
+	id := family.MaterialID(sha256.Sum256(fmt.Append(nil, "material", fx.secrets)))
+	fx.names[fmt.Sprintf("$m%d", fx.secrets)] = id.String()
 	return keyengine.NewMaterial{ID: id}
 }
 
 // importing builds an ImportKeyMaterial command from a fake request. The token's first byte is its
 // validity in hours, and 0xff marks an invalid token. Wrapped bytes such as 01 define the
 // placeholder $i01.
-func (w *fixture) importing(s *testRegion, in *kmsapi.ImportKeyMaterialRequest) keyengine.ImportKeyMaterial {
+func (fx *fixture) importing(r *testRegion, in *kmsapi.ImportKeyMaterialRequest) keyengine.ImportKeyMaterial {
 	c := keyengine.ImportKeyMaterial{Request: in}
 	if in.ImportToken[0] == 0xff {
 		c.UnwrapErr = kmsapi.Errorf(kmsapi.InvalidImportTokenException, "not a token")
 		return c
 	}
-	c.TokenExpires = w.time(s) + int64(in.ImportToken[0])*60*60*1000
+	c.TokenExpires = fx.time(r) + int64(in.ImportToken[0])*60*60*1000
 	id := family.MaterialID(sha256.Sum256(fmt.Append(nil, *in.KeyId, in.EncryptedKeyMaterial)))
 	if i := strings.LastIndexByte(*in.KeyId, '/'); i >= 0 {
 		id = sha256.Sum256(fmt.Append(nil, (*in.KeyId)[i+1:], in.EncryptedKeyMaterial))
 	}
-	w.names[fmt.Sprintf("$i%x", in.EncryptedKeyMaterial)] = id.String()
+	fx.names[fmt.Sprintf("$i%x", in.EncryptedKeyMaterial)] = id.String()
 	c.Material = keyengine.NewMaterial{ID: id}
 	return c
 }
 
 // rewrap simulates decrypting key material received from another Region.
-func (s *testRegion) rewrap(ids []family.MaterialID) []keyengine.NewMaterial {
+func (r *testRegion) rewrap(ids []family.MaterialID) []keyengine.NewMaterial {
 	var out []keyengine.NewMaterial
 	for _, id := range ids {
 		out = append(out, keyengine.NewMaterial{ID: id})
@@ -173,29 +173,29 @@ func (s *testRegion) rewrap(ids []family.MaterialID) []keyengine.NewMaterial {
 }
 
 // command converts an API request to an engine command. It returns false for read-only operations.
-func (w *fixture) command(s *testRegion, op string, in kmsapi.Input) (keyengine.Command, bool) {
+func (fx *fixture) command(r *testRegion, op string, in kmsapi.Input) (keyengine.Command, bool) {
 	switch in := in.(type) {
 	case *kmsapi.CreateKeyRequest:
 		multi := in.MultiRegion != nil && *in.MultiRegion
-		c := keyengine.CreateKey{Request: in, KeyID: w.newKeyID(multi), Material: w.newMaterial(s)}
+		c := keyengine.CreateKey{Request: in, KeyID: fx.newKeyID(multi), Material: fx.newMaterial(r)}
 		if in.CustomKeyStoreId != nil {
-			c.ManagerKey = fmt.Sprint("hsm-key-", w.keys)
+			c.ManagerKey = fmt.Sprint("hsm-key-", fx.keys)
 		}
 		if in.XksKeyId != nil {
 			c.ManagerKey = *in.XksKeyId
 		}
 		return c, true
 	case *kmsapi.CreateCustomKeyStoreRequest:
-		w.stores++
-		id := fmt.Sprintf("cks-%017x", w.stores)
-		if name := "$" + *in.CustomKeyStoreName; w.names[name] == "" {
-			w.names[name] = id
+		fx.stores++
+		id := fmt.Sprintf("cks-%017x", fx.stores)
+		if name := "$" + *in.CustomKeyStoreName; fx.names[name] == "" {
+			fx.names[name] = id
 		}
-		return keyengine.CreateCustomKeyStore{Request: in, StoreID: id, Credential: w.newMaterial(s)}, true
+		return keyengine.CreateCustomKeyStore{Request: in, StoreID: id, Credential: fx.newMaterial(r)}, true
 	case *kmsapi.UpdateCustomKeyStoreRequest:
 		c := keyengine.UpdateCustomKeyStore{Request: in}
 		if in.KeyStorePassword != nil || in.XksProxyAuthenticationCredential != nil {
-			c.Credential = w.newMaterial(s)
+			c.Credential = fx.newMaterial(r)
 		}
 		return c, true
 	case *kmsapi.ConnectCustomKeyStoreRequest:
@@ -205,9 +205,9 @@ func (w *fixture) command(s *testRegion, op string, in kmsapi.Input) (keyengine.
 	case *kmsapi.DeleteCustomKeyStoreRequest:
 		return keyengine.DeleteCustomKeyStore{Request: in}, true
 	case *kmsapi.RotateKeyOnDemandRequest:
-		return keyengine.RotateKeyOnDemand{Request: in, Material: w.newMaterial(s), Duration: w.rotationTime}, true
+		return keyengine.RotateKeyOnDemand{Request: in, Material: fx.newMaterial(r), Duration: fx.rotationTime}, true
 	case *kmsapi.ImportKeyMaterialRequest:
-		return w.importing(s, in), true
+		return fx.importing(r, in), true
 	case *kmsapi.DeleteImportedKeyMaterialRequest:
 		return keyengine.DeleteImportedKeyMaterial{Request: in}, true
 	case *kmsapi.EnableKeyRequest:
@@ -241,7 +241,7 @@ func (w *fixture) command(s *testRegion, op string, in kmsapi.Input) (keyengine.
 	case *kmsapi.DisableKeyRotationRequest:
 		return keyengine.DisableKeyRotation{Request: in}, true
 	case *kmsapi.CreateGrantRequest:
-		return keyengine.CreateGrant{Request: in, GrantID: w.newGrantID()}, true
+		return keyengine.CreateGrant{Request: in, GrantID: fx.newGrantID()}, true
 	case *kmsapi.RetireGrantRequest:
 		return keyengine.RetireGrant{Request: in, Token: parseToken(in.GrantToken)}, true
 	case *kmsapi.RevokeGrantRequest:
@@ -336,7 +336,7 @@ func use(v *keyengine.View, f keyengine.Facts, op, id, algorithm string) (any, e
 var errUnsupportedOp = errors.New("not an operation of the engine")
 
 // call decodes, validates and runs a JSON request, without authorization.
-func (w *fixture) call(s *testRegion, acct, op, body string) (reply any, events []keyengine.Event, err error) {
+func (fx *fixture) call(r *testRegion, acct, op, body string) (reply any, events []keyengine.Event, err error) {
 	operation, ok := kmsapi.Lookup(op)
 	if !ok {
 		return nil, nil, fmt.Errorf("no operation %q", op)
@@ -348,25 +348,25 @@ func (w *fixture) call(s *testRegion, acct, op, body string) (reply any, events 
 	if err := kmsapi.Validate(in); err != nil {
 		return nil, nil, err
 	}
-	if c, ok := w.command(s, op, in); ok {
-		d, err := w.decide(s, acct, c)
+	if c, ok := fx.command(r, op, in); ok {
+		d, err := fx.decide(r, acct, c)
 		return d.Reply, d.Events, err
 	}
-	reply, err = read(s.view(), w.factsAt(s, acct), op, in)
+	reply, err = read(r.view(), fx.factsAt(r, acct), op, in)
 	return reply, nil, err
 }
 
 // must runs a request with placeholders expanded and fails the test on error.
-func (w *fixture) must(t tb, region, op, body string) {
+func (fx *fixture) must(t tb, region, op, body string) {
 	t.Helper()
-	if _, _, err := w.call(w.byRegion[region], account, op, w.expand(body)); err != nil {
+	if _, _, err := fx.call(fx.byRegion[region], account, op, fx.expand(body)); err != nil {
 		t.Fatalf("%s %s: %v", op, body, err)
 	}
 }
 
 // sendRecord delivers a key record from one Region to another. If secrets is true, it includes the
 // key material that the sender believes the receiver lacks.
-func (w *fixture) sendRecord(from, to *testRegion, ref keyengine.Ref, secrets bool) ([]keyengine.Event, error) {
+func (fx *fixture) sendRecord(from, to *testRegion, ref keyengine.Ref, secrets bool) ([]keyengine.Event, error) {
 	l, ok := from.view().Family(ref)
 	if !ok {
 		return nil, fmt.Errorf("%s knows no %s", from.place.Region, ref)
@@ -376,22 +376,22 @@ func (w *fixture) sendRecord(from, to *testRegion, ref keyengine.Ref, secrets bo
 		o := family.Obligation{To: to.place.Region, Kind: family.SendRecord}
 		carried = to.rewrap(family.MaterialsToSend(from.place.Region, l, o))
 	}
-	d, err := w.decide(to, "", keyengine.ReceiveRecord{Record: l.Shared, Certificates: l.Certificates, Materials: carried})
+	d, err := fx.decide(to, "", keyengine.ReceiveRecord{Record: l.Shared, Certificates: l.Certificates, Materials: carried})
 	if err != nil {
 		return nil, err
 	}
-	finish, err := w.decide(to, "", keyengine.FinishCreate{Ref: ref})
+	finish, err := fx.decide(to, "", keyengine.FinishCreate{Ref: ref})
 	return append(d.Events, finish.Events...), err
 }
 
 // sendStatus delivers a key's replica status from one Region to another.
-func (w *fixture) sendStatus(from, to *testRegion, ref keyengine.Ref) ([]keyengine.Event, error) {
+func (fx *fixture) sendStatus(from, to *testRegion, ref keyengine.Ref) ([]keyengine.Event, error) {
 	l, ok := from.view().Family(ref)
 	if !ok {
 		return nil, fmt.Errorf("%s knows no %s", from.place.Region, ref)
 	}
 	o := family.Obligation{To: to.place.Region, Kind: family.SendStatus}
-	d, err := w.decide(to, "", keyengine.ReceiveStatus{
+	d, err := fx.decide(to, "", keyengine.ReceiveStatus{
 		Ref: ref, Status: family.StatusOf(from.place.Region, l),
 		Materials: to.rewrap(family.MaterialsToSend(from.place.Region, l, o)),
 	})
@@ -399,25 +399,25 @@ func (w *fixture) sendStatus(from, to *testRegion, ref keyengine.Ref) ([]keyengi
 }
 
 // converge delivers pending key records and statuses until no Region changes.
-func (w *fixture) converge(t tb) {
+func (fx *fixture) converge(t tb) {
 	t.Helper()
 	for range 100 {
 		changed := 0
-		for _, name := range w.regions() {
-			from := w.byRegion[name]
+		for _, name := range fx.regions() {
+			from := fx.byRegion[name]
 			for ref, l := range from.view().Families() {
 				for _, o := range family.Obligations(name, l) {
-					if w.byRegion[o.To] == nil {
+					if fx.byRegion[o.To] == nil {
 						continue // the Region is not in the fixture, so the replica stays Creating
 					}
-					events, err := w.sendRecord(from, w.byRegion[o.To], ref, true)
+					events, err := fx.sendRecord(from, fx.byRegion[o.To], ref, true)
 					if err != nil {
 						t.Fatal(err)
 					}
 					changed += len(events)
 				}
 				if to := family.SendsStatusTo(name, l); to != "" {
-					events, err := w.sendStatus(from, w.byRegion[to], ref)
+					events, err := fx.sendStatus(from, fx.byRegion[to], ref)
 					if err != nil {
 						t.Fatal(err)
 					}
@@ -433,10 +433,10 @@ func (w *fixture) converge(t tb) {
 }
 
 // runDue runs all scheduled work that is due in a Region and returns the events.
-func (w *fixture) runDue(s *testRegion) ([]keyengine.Event, error) {
+func (fx *fixture) runDue(r *testRegion) ([]keyengine.Event, error) {
 	var events []keyengine.Event
-	for _, ref := range slices.Collect(s.view().Due(w.time(s))) {
-		d, err := w.decide(s, "", keyengine.RunDue{Ref: ref, Material: w.newMaterial(s)})
+	for _, ref := range slices.Collect(r.view().Due(fx.time(r))) {
+		d, err := fx.decide(r, "", keyengine.RunDue{Ref: ref, Material: fx.newMaterial(r)})
 		if err != nil {
 			return nil, err
 		}
@@ -447,11 +447,11 @@ func (w *fixture) runDue(s *testRegion) ([]keyengine.Event, error) {
 
 // finishStoreTransitions completes every pending custom key store connect and disconnect. Connects
 // fail with the ConnectionErrorCode failure unless it is empty.
-func (w *fixture) finishStoreTransitions(s *testRegion, failure string) ([]keyengine.Event, error) {
+func (fx *fixture) finishStoreTransitions(r *testRegion, failure string) ([]keyengine.Event, error) {
 	var events []keyengine.Event
-	for _, ref := range slices.Collect(s.view().TransitioningStores()) {
-		store, _ := s.view().CustomStore(ref)
-		d, err := w.decide(s, "", keyengine.SettleCustomStore{Store: ref, Change: store.Connection.Change, Failure: failure})
+	for _, ref := range slices.Collect(r.view().TransitioningStores()) {
+		store, _ := r.view().CustomStore(ref)
+		d, err := fx.decide(r, "", keyengine.SettleCustomStore{Store: ref, Change: store.Connection.Change, Failure: failure})
 		if err != nil {
 			return nil, err
 		}
@@ -460,9 +460,9 @@ func (w *fixture) finishStoreTransitions(s *testRegion, failure string) ([]keyen
 	return events, nil
 }
 
-func (w *fixture) regions() []string {
+func (fx *fixture) regions() []string {
 	var names []string
-	for name := range w.byRegion {
+	for name := range fx.byRegion {
 		names = append(names, name)
 	}
 	slices.Sort(names)
@@ -470,13 +470,13 @@ func (w *fixture) regions() []string {
 }
 
 // expand replaces placeholders such as $k1 with their values, and shorten does the reverse.
-func (w *fixture) expand(text string) string { return w.replacer(true).Replace(text) }
+func (fx *fixture) expand(text string) string { return fx.replacer(true).Replace(text) }
 
-func (w *fixture) shorten(text string) string { return w.replacer(false).Replace(text) }
+func (fx *fixture) shorten(text string) string { return fx.replacer(false).Replace(text) }
 
-func (w *fixture) replacer(expand bool) *strings.Replacer {
+func (fx *fixture) replacer(expand bool) *strings.Replacer {
 	var short []string
-	for name := range w.names {
+	for name := range fx.names {
 		short = append(short, name)
 	}
 	slices.SortFunc(short, func(a, b string) int { // longest first, so that $k12 is matched before $k1
@@ -485,9 +485,9 @@ func (w *fixture) replacer(expand bool) *strings.Replacer {
 	var pairs []string
 	for _, name := range short {
 		if expand {
-			pairs = append(pairs, name, w.names[name])
+			pairs = append(pairs, name, fx.names[name])
 		} else {
-			pairs = append(pairs, w.names[name], name)
+			pairs = append(pairs, fx.names[name], name)
 		}
 	}
 	return strings.NewReplacer(pairs...)
@@ -495,10 +495,10 @@ func (w *fixture) replacer(expand bool) *strings.Replacer {
 
 // check verifies each Region's invariants: the indexes and secrets match the keys, and replaying
 // the log reproduces the rows.
-func (w *fixture) check(t tb) {
+func (fx *fixture) check(t tb) {
 	t.Helper()
-	for _, name := range w.regions() {
-		s := w.byRegion[name]
+	for _, name := range fx.regions() {
+		s := fx.byRegion[name]
 		for _, problem := range keyengine.CheckIndexes(s.rows, s.place) {
 			t.Errorf("%s: %s", name, problem)
 		}
@@ -515,21 +515,21 @@ func (w *fixture) check(t tb) {
 	}
 }
 
-func checkSecrets(t tb, s *testRegion) {
+func checkSecrets(t tb, r *testRegion) {
 	t.Helper()
 	held := 0
-	for ref, id := range s.view().Materials() {
+	for ref, id := range r.view().Materials() {
 		held++
-		if _, _, ok := s.view().Secret(id); !ok {
-			t.Errorf("%s: %s holds %v without its secret", s.place.Region, ref, id)
+		if _, _, ok := r.view().Secret(id); !ok {
+			t.Errorf("%s: %s holds %v without its secret", r.place.Region, ref, id)
 		}
 	}
 	secrets := 0
-	for range s.rows.Scan([]byte("m/"), nil) {
+	for range r.rows.Scan([]byte("m/"), nil) {
 		secrets++
 	}
 	if held != secrets {
-		t.Errorf("%s: %d secrets for %d materials", s.place.Region, secrets, held)
+		t.Errorf("%s: %d secrets for %d materials", r.place.Region, secrets, held)
 	}
 }
 

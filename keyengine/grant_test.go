@@ -26,30 +26,30 @@ const (
 
 // renameGrant points the latest $gN placeholder at a named grant's derived ID, unless that ID
 // already has a placeholder.
-func (w *fixture) renameGrant(id string) {
-	newest := fmt.Sprintf("$g%d", w.grants)
-	delete(w.names, newest)
-	for _, known := range w.names {
+func (fx *fixture) renameGrant(id string) {
+	newest := fmt.Sprintf("$g%d", fx.grants)
+	delete(fx.names, newest)
+	for _, known := range fx.names {
 		if known == id {
 			return
 		}
 	}
-	w.names[newest] = id
+	fx.names[newest] = id
 }
 
-func (w *fixture) newGrantID() string {
-	w.grants++
-	sum := sha256.Sum256(fmt.Append(nil, "grant", w.grants))
+func (fx *fixture) newGrantID() string {
+	fx.grants++
+	sum := sha256.Sum256(fmt.Append(nil, "grant", fx.grants))
 	id := hex.EncodeToString(sum[:])
-	w.names[fmt.Sprintf("$g%d", w.grants)] = id
+	fx.names[fmt.Sprintf("$g%d", fx.grants)] = id
 	return id
 }
 
 // grant adds the grant $g1 to the key $k1 directly, bypassing key state checks.
-func (w *fixture) grant(at *testRegion) {
+func (fx *fixture) grant(at *testRegion) {
 	e := keyengine.GrantCreated{
-		Account: account, KeyID: w.names["$k1"], GrantID: w.newGrantID(),
-		Grant: keyengine.Grant{CreatedAt: w.now, Issuer: account, Grantee: alice, Retiring: bob, Operations: []string{"Decrypt"}, Name: "first"},
+		Account: account, KeyID: fx.names["$k1"], GrantID: fx.newGrantID(),
+		Grant: keyengine.Grant{CreatedAt: fx.now, Issuer: account, Grantee: alice, Retiring: bob, Operations: []string{"Decrypt"}, Name: "first"},
 	}
 	keyengine.Evolve(at.rows, at.place, e)
 	at.log = append(at.log, e)
@@ -66,12 +66,12 @@ func parseToken(token *string) *keyengine.GrantRef {
 }
 
 // checkGrants verifies that the grant indexes and counters match the stored grants.
-func checkGrants(t tb, s *testRegion) {
+func checkGrants(t tb, r *testRegion) {
 	t.Helper()
 	want := map[string]string{} // expected index rows
 	count := map[string]uint64{}
 	named := 0
-	for k, v := range s.rows.Scan([]byte("g/"), nil) {
+	for k, v := range r.rows.Scan([]byte("g/"), nil) {
 		part := strings.Split(string(k), "/")
 		if len(part) != 4 || len(part[1]) != len(account) {
 			continue
@@ -89,16 +89,16 @@ func checkGrants(t tb, s *testRegion) {
 			named++
 			want["g/same "+id] = ""
 		}
-		gone, _ := s.rows.Get([]byte("g/gone"))
-		if _, ok := s.rows.Get([]byte("k/" + key)); ok {
+		gone, _ := r.rows.Get([]byte("g/gone"))
+		if _, ok := r.rows.Get([]byte("k/" + key)); ok {
 			count[key]++
 		} else if !bytes.Contains(gone, []byte(key)) {
-			t.Errorf("%s: a grant outlived its key: %q", s.place.Region, k)
+			t.Errorf("%s: a grant outlived its key: %q", r.place.Region, k)
 		}
 	}
 	got := map[string]string{}
 	for _, prefix := range []string{"g/to/", "g/by/", "g/same/"} {
-		for k, v := range s.rows.Scan([]byte(prefix), nil) {
+		for k, v := range r.rows.Scan([]byte(prefix), nil) {
 			if prefix == "g/same/" {
 				k, v = append([]byte("g/same "), v...), nil
 			}
@@ -106,24 +106,24 @@ func checkGrants(t tb, s *testRegion) {
 		}
 	}
 	if fmt.Sprint(got) != fmt.Sprint(want) {
-		t.Errorf("%s: indexes of grants are\n%q, want\n%q", s.place.Region, got, want)
+		t.Errorf("%s: indexes of grants are\n%q, want\n%q", r.place.Region, got, want)
 	}
-	for k, v := range s.rows.Scan([]byte("c/grants/"), nil) {
+	for k, v := range r.rows.Scan([]byte("c/grants/"), nil) {
 		key := string(bytes.TrimPrefix(k, []byte("c/grants/")))
 		if binary.BigEndian.Uint64(v) != count[key] {
-			t.Errorf("%s: %q counts %x grants, there are %d", s.place.Region, k, v, count[key])
+			t.Errorf("%s: %q counts %x grants, there are %d", r.place.Region, k, v, count[key])
 		}
 		delete(count, key)
 	}
 	if len(count) > 0 {
-		t.Errorf("%s: grants that are not counted: %v", s.place.Region, count)
+		t.Errorf("%s: grants that are not counted: %v", r.place.Region, count)
 	}
 }
 
 // anyGrant picks a random grant in the Region, or returns a nonexistent grant ID if there is none.
-func anyGrant(t *rapid.T, s *testRegion) (keyID, grantID string) {
+func anyGrant(t *rapid.T, r *testRegion) (keyID, grantID string) {
 	var grants [][]string
-	for k := range s.rows.Scan([]byte("g/"+account+"/"), nil) {
+	for k := range r.rows.Scan([]byte("g/"+account+"/"), nil) {
 		grants = append(grants, strings.Split(string(k), "/")[2:])
 	}
 	if len(grants) == 0 {
@@ -153,22 +153,22 @@ func TestGrantsPerKey(t *testing.T) {
 }
 
 // manyGrants gives $k1 more grants than one log record can remove, and then deletes the key.
-func manyGrants(t *testing.T, w *fixture, region string) {
+func manyGrants(t *testing.T, fx *fixture, region string) {
 	t.Helper()
 	for range 300 {
-		w.must(t, region, "CreateGrant", `{"KeyId":"$k1","GranteePrincipal":"`+alice+`","RetiringPrincipal":"`+bob+`","Operations":["Decrypt"]}`)
+		fx.must(t, region, "CreateGrant", `{"KeyId":"$k1","GranteePrincipal":"`+alice+`","RetiringPrincipal":"`+bob+`","Operations":["Decrypt"]}`)
 	}
-	w.must(t, region, "ScheduleKeyDeletion", `{"KeyId":"$k1","PendingWindowInDays":7}`)
-	w.now += 7 * day
-	if _, err := w.runDue(w.byRegion[region]); err != nil {
+	fx.must(t, region, "ScheduleKeyDeletion", `{"KeyId":"$k1","PendingWindowInDays":7}`)
+	fx.now += 7 * day
+	if _, err := fx.runDue(fx.byRegion[region]); err != nil {
 		t.Fatal(err)
 	}
-	w.check(t)
+	fx.check(t)
 }
 
-func grantRows(s *testRegion) int {
+func grantRows(r *testRegion) int {
 	n := 0
-	for range s.rows.Scan([]byte("g/"), nil) {
+	for range r.rows.Scan([]byte("g/"), nil) {
 		n++
 	}
 	return n

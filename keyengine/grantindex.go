@@ -99,10 +99,10 @@ func digestPairs(pairs []Pair) (d pairsDigest) {
 }
 
 // Len returns the number of grants in the index.
-func (x *GrantIndex) Len() int { return len(x.all) }
+func (gi *GrantIndex) Len() int { return len(gi.all) }
 
 // Size returns the index's approximate memory use in bytes.
-func (x *GrantIndex) Size() int { return x.size }
+func (gi *GrantIndex) Size() int { return gi.size }
 
 // Estimated memory use of the index in bytes: per grant, and per operation of a grant, assuming
 // that no other grant shares the operation's bucket.
@@ -112,68 +112,68 @@ const (
 )
 
 // Put adds a grant to the index, replacing any grant with the same ID.
-func (x *GrantIndex) Put(id string, g *Grant) {
-	x.Remove(id)
+func (gi *GrantIndex) Put(id string, g *Grant) {
+	gi.Remove(id)
 	s := grantSlot{id: id, operations: operationBits(g.Operations)}
-	s.constraint, s.digest = x.constraintOf(&s, g)
+	s.constraint, s.digest = gi.constraintOf(&s, g)
 	var slot uint32
-	if n := len(x.free); n > 0 {
-		slot, x.free = x.free[n-1], x.free[:n-1]
-		x.slots[slot] = s
+	if n := len(gi.free); n > 0 {
+		slot, gi.free = gi.free[n-1], gi.free[:n-1]
+		gi.slots[slot] = s
 	} else {
-		slot = uint32(len(x.slots))
-		x.slots = append(x.slots, s)
+		slot = uint32(len(gi.slots))
+		gi.slots = append(gi.slots, s)
 	}
-	x.all = x.inserted(x.all, slot)
-	if x.buckets == nil {
-		x.buckets = map[grantBucket][]uint32{}
+	gi.all = gi.inserted(gi.all, slot)
+	if gi.buckets == nil {
+		gi.buckets = map[grantBucket][]uint32{}
 	}
 	for b := range s.buckets() {
-		x.buckets[b] = x.inserted(x.buckets[b], slot)
+		gi.buckets[b] = gi.inserted(gi.buckets[b], slot)
 	}
-	x.count(&s, +1)
+	gi.count(&s, +1)
 }
 
 // Remove deletes a grant from the index, if present.
-func (x *GrantIndex) Remove(id string) {
-	i, ok := x.find(x.all, id)
+func (gi *GrantIndex) Remove(id string) {
+	i, ok := gi.find(gi.all, id)
 	if !ok {
 		return
 	}
-	slot := x.all[i]
-	s := x.slots[slot]
+	slot := gi.all[i]
+	s := gi.slots[slot]
 	for b := range s.buckets() {
-		list := x.buckets[b]
-		at, _ := x.find(list, id)
+		list := gi.buckets[b]
+		at, _ := gi.find(list, id)
 		list = slices.Delete(list, at, at+1)
 		if len(list) == 0 {
-			delete(x.buckets, b)
+			delete(gi.buckets, b)
 		} else {
-			x.buckets[b] = list
+			gi.buckets[b] = list
 		}
 	}
-	x.all = slices.Delete(x.all, i, i+1)
-	x.slots[slot] = grantSlot{}
-	x.free = append(x.free, slot)
-	x.count(&s, -1)
+	gi.all = slices.Delete(gi.all, i, i+1)
+	gi.slots[slot] = grantSlot{}
+	gi.free = append(gi.free, slot)
+	gi.count(&s, -1)
 }
 
-func (x *GrantIndex) count(s *grantSlot, n int) {
-	x.size += n * slotSize
+func (gi *GrantIndex) count(s *grantSlot, n int) {
+	gi.size += n * slotSize
 	for range s.buckets() {
-		x.size += n * bucketSize
+		gi.size += n * bucketSize
 	}
 	switch s.constraint {
 	case equality:
-		x.equal += n
+		gi.equal += n
 	case subset:
-		x.subset += n
+		gi.subset += n
 	}
 }
 
 // constraintOf chooses the constraint under which to index g. For a subset constraint it picks the
 // most selective pair, the one shared by the fewest other grants.
-func (x *GrantIndex) constraintOf(s *grantSlot, g *Grant) (constraint, pairsDigest) {
+func (gi *GrantIndex) constraintOf(s *grantSlot, g *Grant) (constraint, pairsDigest) {
 	if isService(g.Grantee) && g.SourceARN != "" { // services typically have one grant per resource
 		return bySource, digestPairs([]Pair{{Value: g.SourceARN}})
 	}
@@ -185,7 +185,7 @@ func (x *GrantIndex) constraintOf(s *grantSlot, g *Grant) (constraint, pairsDige
 		d, n := digestPairs([]Pair{p}), 0
 		candidate := grantSlot{operations: s.operations, constraint: subset, digest: d}
 		for b := range candidate.buckets() {
-			n = max(n, len(x.buckets[b]))
+			n = max(n, len(gi.buckets[b]))
 		}
 		if fewest < 0 || n < fewest {
 			best, fewest = d, n
@@ -215,26 +215,26 @@ func (s *grantSlot) buckets() iter.Seq[grantBucket] {
 	}
 }
 
-func (x *GrantIndex) find(list []uint32, id string) (int, bool) {
-	compareID := func(slot uint32, id string) int { return strings.Compare(x.slots[slot].id, id) }
+func (gi *GrantIndex) find(list []uint32, id string) (int, bool) {
+	compareID := func(slot uint32, id string) int { return strings.Compare(gi.slots[slot].id, id) }
 	return slices.BinarySearchFunc(list, id, compareID)
 }
 
-func (x *GrantIndex) inserted(list []uint32, slot uint32) []uint32 {
-	i, _ := x.find(list, x.slots[slot].id)
+func (gi *GrantIndex) inserted(list []uint32, slot uint32) []uint32 {
+	i, _ := gi.find(list, gi.slots[slot].id)
 	return slices.Insert(list, i, slot)
 }
 
 // Candidates yields the IDs of the grants that may match the query, in ascending order.
-func (x *GrantIndex) Candidates(query GrantQuery) iter.Seq[string] {
+func (gi *GrantIndex) Candidates(query GrantQuery) iter.Seq[string] {
 	var with uint32 // operations that a parent grant must include
 	if query.Child != nil {
 		with = operationBits(query.Child.Operations)
 	}
-	lists := x.lists(query)
+	lists := gi.lists(query)
 	return func(yield func(string) bool) {
-		for slot := range x.merged(lists) {
-			s := &x.slots[slot]
+		for slot := range gi.merged(lists) {
+			s := &gi.slots[slot]
 			if s.operations&with == with && !yield(s.id) {
 				return
 			}
@@ -242,17 +242,17 @@ func (x *GrantIndex) Candidates(query GrantQuery) iter.Seq[string] {
 	}
 }
 
-// lists returns the contents, as indexes into x.slots, of every bucket that may hold a grant matching
+// lists returns the contents, as indexes into gi.slots, of every bucket that may hold a grant matching
 // the query. A bucket is keyed by operation, kind of constraint and a digest of what the constraint
 // requires: the source ARN, the whole encryption context (equality), or just one of the required pairs
 // (subset). Each pair of the request's context is therefore looked up too.
-func (x *GrantIndex) lists(query GrantQuery) (lists [][]uint32) {
+func (gi *GrantIndex) lists(query GrantQuery) (lists [][]uint32) {
 	op, ok := grantOperation(query.Operation)
 	if !ok {
 		return nil
 	}
 	add := func(c constraint, d pairsDigest) {
-		if list := x.buckets[grantBucket{op, c, d}]; len(list) > 0 {
+		if list := gi.buckets[grantBucket{op, c, d}]; len(list) > 0 {
 			lists = append(lists, list)
 		}
 	}
@@ -264,14 +264,14 @@ func (x *GrantIndex) lists(query GrantQuery) (lists [][]uint32) {
 	if query.Source != "" {
 		add(bySource, digestPairs([]Pair{{Value: query.Source}}))
 	}
-	if x.equal+x.subset == 0 { // no grant is indexed by encryption context
+	if gi.equal+gi.subset == 0 { // no grant is indexed by encryption context
 		return lists
 	}
 	given := lowerNames(pairsOf(query.Context)) // names are case-insensitive
-	if x.equal > 0 {
+	if gi.equal > 0 {
 		add(equality, digestPairs(given))
 	}
-	if x.subset > 0 {
+	if gi.subset > 0 {
 		for _, p := range slices.Compact(given) {
 			add(subset, digestPairs([]Pair{p}))
 		}
@@ -281,12 +281,12 @@ func (x *GrantIndex) lists(query GrantQuery) (lists [][]uint32) {
 
 // merged merges several lists of index entries, each sorted by grant ID, into one sorted sequence.
 // A request can select one list per pair of its encryption context, so the lists form a heap.
-func (x *GrantIndex) merged(lists [][]uint32) iter.Seq[uint32] {
+func (gi *GrantIndex) merged(lists [][]uint32) iter.Seq[uint32] {
 	if len(lists) == 1 {
 		return slices.Values(lists[0])
 	}
 	return func(yield func(uint32) bool) {
-		h := &listHeap{index: x, lists: slices.Clone(lists)}
+		h := &listHeap{index: gi, lists: slices.Clone(lists)}
 		heap.Init(h)
 		for h.Len() > 0 {
 			first := h.lists[0]

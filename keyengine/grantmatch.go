@@ -98,8 +98,8 @@ type invisibleGrant struct{ *Grant }
 func (invisibleGrant) Allows(string, map[string]string) bool { return false }
 
 // WhyNot explains why the grant does not permit a request. It implements policy.Grant.
-func (u invisibleGrant) WhyNot(op string, context map[string]string) string {
-	if why := u.Grant.WhyNot(op, context); why != "" {
+func (g invisibleGrant) WhyNot(op string, context map[string]string) string {
+	if why := g.Grant.WhyNot(op, context); why != "" {
 		return why
 	}
 	return "the grant is too new to take effect without its grant token"

@@ -17,8 +17,8 @@ const (
 )
 
 // service returns Facts for an AWS service principal that acts on behalf of the resource source.
-func (w *fixture) service(t *testing.T, name, source string) keyengine.Facts {
-	f := w.caller(t, policy.Service, "", "", nil)
+func (fx *fixture) service(t *testing.T, name, source string) keyengine.Facts {
+	f := fx.caller(t, policy.Service, "", "", nil)
 	f.Auth.Caller = &policy.Principal{Kind: policy.Service, ARN: name, Service: name}
 	f.Caller.ARN = name
 	f.Auth.Overrides = policy.Values{"aws:sourcearn": {source}}

@@ -17,9 +17,9 @@ import (
 
 // localState returns a Region's unreplicated state: each key's lifecycle state and all rows except
 // key records, secrets and their indexes.
-func localState(s *testRegion) map[string]string {
+func localState(r *testRegion) map[string]string {
 	rows := map[string]string{}
-	for k, v := range s.rows.Scan(nil, nil) {
+	for k, v := range r.rows.Scan(nil, nil) {
 		switch {
 		case bytes.HasPrefix(k, []byte("f/")), bytes.HasPrefix(k, []byte("m/")), bytes.HasPrefix(k, []byte("o/")),
 			bytes.HasPrefix(k, []byte("t/")), bytes.HasPrefix(k, []byte("c/leaf")):
@@ -27,7 +27,7 @@ func localState(s *testRegion) map[string]string {
 			rows[string(k)] = string(v)
 		}
 	}
-	for ref, l := range s.view().Families() {
+	for ref, l := range r.view().Families() {
 		rows["state of "+ref.String()] = l.State.String()
 	}
 	return rows

@@ -12,9 +12,9 @@ import (
 )
 
 // mustFail runs an operation that must fail and returns the API error code.
-func mustFail(t *testing.T, w *fixture, region, op, body string) string {
+func mustFail(t *testing.T, fx *fixture, region, op, body string) string {
 	t.Helper()
-	_, _, err := w.call(w.byRegion[region], account, op, w.expand(body))
+	_, _, err := fx.call(fx.byRegion[region], account, op, fx.expand(body))
 	var f *kmsapi.Error
 	if !errors.As(err, &f) {
 		t.Fatalf("%s %s: got %v, want an API error", op, body, err)
@@ -22,9 +22,9 @@ func mustFail(t *testing.T, w *fixture, region, op, body string) string {
 	return f.Code
 }
 
-func wantLimit(t *testing.T, w *fixture, op, body string) {
+func wantLimit(t *testing.T, fx *fixture, op, body string) {
 	t.Helper()
-	if code := mustFail(t, w, "us-east-1", op, body); code != kmsapi.LimitExceededException {
+	if code := mustFail(t, fx, "us-east-1", op, body); code != kmsapi.LimitExceededException {
 		t.Errorf("%s: %s, want LimitExceededException", op, code)
 	}
 }

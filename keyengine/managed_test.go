@@ -11,16 +11,16 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/policy"
 )
 
-func (w *fixture) createManaged(s *testRegion, alias string) (keyengine.Decision, error) {
-	return w.decide(s, "", keyengine.MakeManagedKey{
-		Account: account, Alias: alias, KeyID: w.newKeyID(false), Material: w.newMaterial(s),
+func (fx *fixture) createManaged(r *testRegion, alias string) (keyengine.Decision, error) {
+	return fx.decide(r, "", keyengine.MakeManagedKey{
+		Account: account, Alias: alias, KeyID: fx.newKeyID(false), Material: fx.newMaterial(r),
 	})
 }
 
 // predefined returns the account's alias/aws/ aliases that have no key yet.
-func predefined(t *testing.T, w *fixture) (names []string) {
+func predefined(t *testing.T, fx *fixture) (names []string) {
 	t.Helper()
-	reply, _, err := w.call(w.byRegion["us-east-1"], account, "ListAliases", `{"Limit":100}`)
+	reply, _, err := fx.call(fx.byRegion["us-east-1"], account, "ListAliases", `{"Limit":100}`)
 	if err != nil {
 		t.Fatal(err)
 	}

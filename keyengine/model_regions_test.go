@@ -118,10 +118,10 @@ func (m *model) primaryOf(id string) (region string, k *modelKey) {
 }
 
 // announce models a Region receiving a new replica's key record without the key material.
-func (m *model) announce(p *modelKey, region string) {
-	settings := p.pendingReplicas[region]
+func (m *model) announce(primary *modelKey, region string) {
+	settings := primary.pendingReplicas[region]
 	k := &modelKey{
-		id: p.id, state: "Creating", created: settings.created, text: settings.text, policy: settings.policy, tags: maps.Clone(settings.tags), modelShared: p.modelShared,
+		id: primary.id, state: "Creating", created: settings.created, text: settings.text, policy: settings.policy, tags: maps.Clone(settings.tags), modelShared: primary.modelShared,
 		held: map[string]int64{}, expired: map[string]int64{}, grants: map[string]modelGrant{},
 		reports: map[string]modelReport{}, pendingReplicas: map[string]modelSettings{},
 	}
@@ -203,15 +203,15 @@ func (k *modelKey) regionIn(m *model) string {
 	return ""
 }
 
-// replicate copies the shared state of the primary p to the replica k.
-func (m *model) replicate(k, p *modelKey) {
-	if k == p {
+// replicate copies the shared state of the primary to the replica k.
+func (m *model) replicate(k, primary *modelKey) {
+	if k == primary {
 		return
 	}
 	k.mayLoseMaterial(func() {
-		k.modelShared = p.modelShared
+		k.modelShared = primary.modelShared
 		if !k.external { // AWS_KMS material is replicated with the key record
-			for id := range p.held {
+			for id := range primary.held {
 				k.held[id] = 0
 			}
 			k.complete()

@@ -224,17 +224,17 @@ func (run *modelRun) compare(t tb) {
 
 // replayBytes encodes, decodes and replays a Region's events, and checks that they reproduce its
 // rows.
-func replayBytes(t tb, s *testRegion) {
+func replayBytes(t tb, r *testRegion) {
 	replayed := new(rows.Memory)
-	for _, e := range s.log {
+	for _, e := range r.log {
 		back, err := codec.Decode(codec.Encode(e))
 		if err != nil {
 			t.Fatal(err)
 		}
-		keyengine.Evolve(replayed, s.place, back)
+		keyengine.Evolve(replayed, r.place, back)
 	}
-	if got, want := dump(replayed), dump(s.rows); got != want {
-		t.Fatalf("%s: replay differs:\n%s\nfrom:\n%s", s.place.Region, got, want)
+	if got, want := dump(replayed), dump(r.rows); got != want {
+		t.Fatalf("%s: replay differs:\n%s\nfrom:\n%s", r.place.Region, got, want)
 	}
 }
 

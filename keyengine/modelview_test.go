@@ -146,38 +146,38 @@ func val[T any](p *T) (v T) {
 }
 
 // mustRead runs a read-only operation that must succeed and returns its response.
-func mustRead[T any](t tb, w *fixture, s *testRegion, op string, in map[string]any) T {
+func mustRead[T any](t tb, fx *fixture, r *testRegion, op string, in map[string]any) T {
 	t.Helper()
-	reply, _, err := w.call(s, account, op, asJSON(t, in))
+	reply, _, err := fx.call(r, account, op, asJSON(t, in))
 	if err != nil {
-		t.Fatalf("%s %s %v: %v", s.place.Region, op, in, err)
+		t.Fatalf("%s %s %v: %v", r.place.Region, op, in, err)
 	}
 	return reply.(T)
 }
 
 // showEngine renders a Region's state as text, using the engine's read operations.
-func showEngine(t tb, w *fixture, s *testRegion) string {
+func showEngine(t tb, fx *fixture, r *testRegion) string {
 	t.Helper()
 	var out strings.Builder
-	for _, a := range mustRead[*kmsapi.ListAliasesResponse](t, w, s, "ListAliases", map[string]any{"Limit": 100}).Aliases {
+	for _, a := range mustRead[*kmsapi.ListAliasesResponse](t, fx, r, "ListAliases", map[string]any{"Limit": 100}).Aliases {
 		if a.TargetKeyId != nil {
 			fmt.Fprintf(&out, "%s -> %s made %d moved %d\n", *a.AliasName, *a.TargetKeyId, *a.CreationDate, *a.LastUpdatedDate)
 		}
 	}
-	for _, k := range mustRead[*kmsapi.ListKeysResponse](t, w, s, "ListKeys", map[string]any{}).Keys {
-		showEngineKey(t, w, s, *k.KeyId, &out)
+	for _, k := range mustRead[*kmsapi.ListKeysResponse](t, fx, r, "ListKeys", map[string]any{}).Keys {
+		showEngineKey(t, fx, r, *k.KeyId, &out)
 	}
 	return out.String()
 }
 
-func showEngineKey(t tb, w *fixture, s *testRegion, id string, out *strings.Builder) {
+func showEngineKey(t tb, fx *fixture, r *testRegion, id string, out *strings.Builder) {
 	t.Helper()
 	in := map[string]any{"KeyId": id}
-	d := mustRead[*kmsapi.DescribeKeyResponse](t, w, s, "DescribeKey", in).KeyMetadata
+	d := mustRead[*kmsapi.DescribeKeyResponse](t, fx, r, "DescribeKey", in).KeyMetadata
 	managed := val(d.KeyManager) == "AWS"
 	fmt.Fprintf(out, "%s %s %s managed=%t created %d deletion %d window %d %q current %s\n", val(d.KeyId), val(d.KeySpec), val(d.KeyState),
 		managed, val(d.CreationDate), val(d.DeletionDate), val(d.PendingDeletionWindowInDays), describedText(d, managed), val(d.CurrentKeyMaterialId))
-	_, useErr := s.view().Use(w.factsAt(s, account), "Encrypt", id)
+	_, useErr := r.view().Use(fx.factsAt(r, account), "Encrypt", id)
 	imported := "-"
 	if d.ExpirationModel != nil {
 		imported = fmt.Sprint(int64(val(d.ValidTo)))
@@ -191,16 +191,16 @@ func showEngineKey(t tb, w *fixture, s *testRegion, id string, out *strings.Buil
 		fmt.Fprintf(out, "  primary=%t %s replicas %v\n", *c.MultiRegionKeyType == "PRIMARY", *c.PrimaryKey.Region, replicas)
 	}
 	tags := map[string]string{}
-	for _, tag := range mustRead[*kmsapi.ListResourceTagsResponse](t, w, s, "ListResourceTags", in).Tags {
+	for _, tag := range mustRead[*kmsapi.ListResourceTagsResponse](t, fx, r, "ListResourceTags", in).Tags {
 		tags[*tag.TagKey] = *tag.TagValue
 	}
-	text := *mustRead[*kmsapi.GetKeyPolicyResponse](t, w, s, "GetKeyPolicy", in).Policy
+	text := *mustRead[*kmsapi.GetKeyPolicyResponse](t, fx, r, "GetKeyPolicy", in).Policy
 	if managed {
 		text = ""
 	}
 	fmt.Fprintf(out, "  tags %v policy %q\n", tags, text)
-	showEngineRotation(t, w, s, in, out)
-	for _, g := range mustRead[*kmsapi.ListGrantsResponse](t, w, s, "ListGrants", map[string]any{"KeyId": id, "Limit": 100}).Grants {
+	showEngineRotation(t, fx, r, in, out)
+	for _, g := range mustRead[*kmsapi.ListGrantsResponse](t, fx, r, "ListGrants", map[string]any{"KeyId": id, "Limit": 100}).Grants {
 		fmt.Fprintf(out, "  grant %s to %s retired by %q named %q of %v under %s made %d\n", *g.GrantId, *g.GranteePrincipal,
 			val(g.RetiringPrincipal), *g.Name, g.Operations, constraintsShown(g.Constraints), *g.CreationDate)
 	}
@@ -208,11 +208,11 @@ func showEngineKey(t tb, w *fixture, s *testRegion, id string, out *strings.Buil
 
 // describedText returns the key's description, or "" for an AWS managed key, whose description is
 // not modeled.
-func describedText(d *kmsapi.KeyMetadata, managed bool) string {
+func describedText(m *kmsapi.KeyMetadata, managed bool) string {
 	if managed {
 		return ""
 	}
-	return val(d.Description)
+	return val(m.Description)
 }
 
 func constraintsShown(c *kmsapi.GrantConstraints) string {
@@ -229,14 +229,14 @@ func constraintsShown(c *kmsapi.GrantConstraints) string {
 	return fmt.Sprint(all)
 }
 
-func showEngineRotation(t tb, w *fixture, s *testRegion, in map[string]any, out *strings.Builder) {
+func showEngineRotation(t tb, fx *fixture, region *testRegion, in map[string]any, out *strings.Builder) {
 	t.Helper()
-	r := mustRead[*kmsapi.GetKeyRotationStatusResponse](t, w, s, "GetKeyRotationStatus", in)
+	r := mustRead[*kmsapi.GetKeyRotationStatusResponse](t, fx, region, "GetKeyRotationStatus", in)
 	fmt.Fprintf(out, "  rotates %d next %d on demand since %d\n", val(r.RotationPeriodInDays), val(r.NextRotationDate), val(r.OnDemandRotationStartDate))
 	if *r.KeyRotationEnabled != (r.RotationPeriodInDays != nil) {
 		t.Errorf("rotation is enabled: %t, but has a period: %t", *r.KeyRotationEnabled, r.RotationPeriodInDays != nil)
 	}
-	reply, _, err := w.call(s, account, "ListKeyRotations", asJSON(t, map[string]any{"KeyId": in["KeyId"], "IncludeKeyMaterial": "ALL_KEY_MATERIAL"}))
+	reply, _, err := fx.call(region, account, "ListKeyRotations", asJSON(t, map[string]any{"KeyId": in["KeyId"], "IncludeKeyMaterial": "ALL_KEY_MATERIAL"}))
 	if err != nil {
 		fmt.Fprintf(out, "  materials %s\n", outcomeOf(err))
 		return

@@ -10,18 +10,18 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
-func mustDecide(t *testing.T, w *fixture, s *testRegion, c keyengine.Command) keyengine.Decision {
+func mustDecide(t *testing.T, fx *fixture, r *testRegion, c keyengine.Command) keyengine.Decision {
 	t.Helper()
-	d, err := w.decide(s, account, c)
+	d, err := fx.decide(r, account, c)
 	if err != nil {
 		t.Fatal(err)
 	}
 	return d
 }
 
-func describeIn(t *testing.T, w *fixture, s *testRegion, id string) *kmsapi.KeyMetadata {
+func describeIn(t *testing.T, fx *fixture, r *testRegion, id string) *kmsapi.KeyMetadata {
 	t.Helper()
-	return mustRead[*kmsapi.DescribeKeyResponse](t, w, s, "DescribeKey", map[string]any{"KeyId": id}).KeyMetadata
+	return mustRead[*kmsapi.DescribeKeyResponse](t, fx, r, "DescribeKey", map[string]any{"KeyId": id}).KeyMetadata
 }
 
 // DescribeKey reports the new roles from the start of a move that the target agreed to, but the
@@ -42,17 +42,17 @@ func TestReportedRolesDuringMove(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			w, us, eu, ref := replicated(t)
-			want := func(s *testRegion, state, role string, acts bool) {
+			want := func(r *testRegion, state, role string, acts bool) {
 				t.Helper()
-				m := describeIn(t, w, s, ref.KeyID)
+				m := describeIn(t, w, r, ref.KeyID)
 				config := m.MultiRegionConfiguration
-				l, _ := s.view().Family(ref)
-				got := fmt.Sprintf("%s %s %s %t", *m.KeyState, *config.MultiRegionKeyType, *config.PrimaryKey.Region, family.IsPrimary(s.place.Region, l))
+				l, _ := r.view().Family(ref)
+				got := fmt.Sprintf("%s %s %s %t", *m.KeyState, *config.MultiRegionKeyType, *config.PrimaryKey.Region, family.IsPrimary(r.place.Region, l))
 				if want := fmt.Sprintf("%s %s %t", state, role, acts); got != want {
-					t.Errorf("%s: got %q, want %q", s.place.Region, got, want)
+					t.Errorf("%s: got %q, want %q", r.place.Region, got, want)
 				}
 				if len(config.ReplicaKeys) != 1 || *config.ReplicaKeys[0].Region == *config.PrimaryKey.Region {
-					t.Errorf("%s lists the replicas %s", s.place.Region, asJSON(t, config.ReplicaKeys))
+					t.Errorf("%s lists the replicas %s", r.place.Region, asJSON(t, config.ReplicaKeys))
 				}
 			}
 			request := &kmsapi.UpdatePrimaryRegionRequest{KeyId: &ref.KeyID, PrimaryRegion: new("eu-west-1")}

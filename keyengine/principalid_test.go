@@ -47,33 +47,33 @@ func newRoleFixture(t *testing.T) *roleFixture {
 	return w
 }
 
-func (w *roleFixture) as(f keyengine.Facts, op, body string) any {
-	w.t.Helper()
-	reply, err := w.attempt(w.t, w.s, f, op, body)
+func (r *roleFixture) as(f keyengine.Facts, op, body string) any {
+	r.t.Helper()
+	reply, err := r.attempt(r.t, r.s, f, op, body)
 	if err != nil {
-		w.t.Fatalf("%s %s: %v", op, body, err)
+		r.t.Fatalf("%s %s: %v", op, body, err)
 	}
 	return reply
 }
 
 // role returns Facts for a session of the role "app" with its current unique ID.
-func (w *roleFixture) role() keyengine.Facts {
-	f := w.caller(w.t, policy.RoleSession, "role/app", account, nil)
-	f.Auth.Caller.Role, f.Auth.Caller.ARN, f.Auth.Caller.UserID = app, "arn:aws:sts::111122223333:assumed-role/app/s", w.iam[app]+":s"
-	f.Identify = w.iam.identify
+func (r *roleFixture) role() keyengine.Facts {
+	f := r.caller(r.t, policy.RoleSession, "role/app", account, nil)
+	f.Auth.Caller.Role, f.Auth.Caller.ARN, f.Auth.Caller.UserID = app, "arn:aws:sts::111122223333:assumed-role/app/s", r.iam[app]+":s"
+	f.Identify = r.iam.identify
 	return f
 }
 
-func (w *roleFixture) may(op string) bool {
-	w.t.Helper()
-	return w.try(w.t, w.s, w.role(), op, `{"KeyId":"$k1"}`) == nil
+func (r *roleFixture) may(op string) bool {
+	r.t.Helper()
+	return r.try(r.t, r.s, r.role(), op, `{"KeyId":"$k1"}`) == nil
 }
 
-func (w *roleFixture) policyNames(want string) {
-	w.t.Helper()
-	out := w.as(w.admin, "GetKeyPolicy", `{"KeyId":"$k1"}`).(*kmsapi.GetKeyPolicyResponse)
+func (r *roleFixture) policyNames(want string) {
+	r.t.Helper()
+	out := r.as(r.admin, "GetKeyPolicy", `{"KeyId":"$k1"}`).(*kmsapi.GetKeyPolicyResponse)
 	if !strings.Contains(*out.Policy, `"AWS" : "`+want+`"`) {
-		w.t.Errorf("the policy does not name %s: %s", want, *out.Policy)
+		r.t.Errorf("the policy does not name %s: %s", want, *out.Policy)
 	}
 }
 

@@ -27,9 +27,9 @@ func mutations() []string {
 }
 
 // randomBody returns a random JSON request for op that is usually valid.
-func randomBody(t *rapid.T, w *fixture, op string) string {
-	key := fmt.Sprintf("$k%d", rapid.IntRange(1, min(3, w.keys)).Draw(t, "key"))
-	region := rapid.SampledFrom(append(w.regions(), "eu-north-1")).Draw(t, "region")
+func randomBody(t *rapid.T, fx *fixture, op string) string {
+	key := fmt.Sprintf("$k%d", rapid.IntRange(1, min(3, fx.keys)).Draw(t, "key"))
+	region := rapid.SampledFrom(append(fx.regions(), "eu-north-1")).Draw(t, "region")
 	alias := rapid.SampledFrom([]string{"alias/a", "alias/b", "alias/c"}).Draw(t, "alias")
 	switch op {
 	case "CreateKey":
@@ -41,11 +41,11 @@ func randomBody(t *rapid.T, w *fixture, op string) string {
 		return fmt.Sprintf(`{"MultiRegion":%t,"Origin":%q,%s}`, rapid.Bool().Draw(t, "multi"), origin, kind)
 	case "ImportKeyMaterial":
 		b := base64.StdEncoding.EncodeToString([]byte{byte(rapid.IntRange(1, 3).Draw(t, "bytes"))})
-		until := rapid.SampledFrom([]string{`"ExpirationModel":"KEY_MATERIAL_DOES_NOT_EXPIRE"`, fmt.Sprintf(`"ValidTo":%d`, w.now/1000+3*day/1000)}).Draw(t, "until")
+		until := rapid.SampledFrom([]string{`"ExpirationModel":"KEY_MATERIAL_DOES_NOT_EXPIRE"`, fmt.Sprintf(`"ValidTo":%d`, fx.now/1000+3*day/1000)}).Draw(t, "until")
 		kind := rapid.SampledFrom([]string{``, `,"ImportType":"NEW_KEY_MATERIAL"`, `,"ImportType":"EXISTING_KEY_MATERIAL","KeyMaterialDescription":"d"`}).Draw(t, "type")
 		return fmt.Sprintf(`{"KeyId":%q,"ImportToken":"GA==","EncryptedKeyMaterial":%q,%s%s}`, importedKey(key), b, until, kind)
 	case "DeleteImportedKeyMaterial":
-		if name := rapid.SampledFrom([]string{"", "$i01", "$i02", "$i03"}).Draw(t, "which"); w.names[name] != "" {
+		if name := rapid.SampledFrom([]string{"", "$i01", "$i02", "$i03"}).Draw(t, "which"); fx.names[name] != "" {
 			return fmt.Sprintf(`{"KeyId":%q,"KeyMaterialId":%q}`, importedKey(key), name)
 		}
 		return fmt.Sprintf(`{"KeyId":%q}`, importedKey(key))
@@ -72,7 +72,7 @@ func randomBody(t *rapid.T, w *fixture, op string) string {
 		constraints := rapid.SampledFrom([]string{`{}`, `{"EncryptionContextEquals":{"a":"b"}}`, `{"EncryptionContextSubset":{"a":"b"}}`}).Draw(t, "constraints")
 		return fmt.Sprintf(`{"KeyId":%q,"GranteePrincipal":%q,"RetiringPrincipal":%q,"Operations":["Decrypt"],"Name":"n","Constraints":%s}`, key, grantee, bob, constraints)
 	case "RetireGrant", "RevokeGrant":
-		key, id := anyGrant(t, w.byRegion["us-east-1"])
+		key, id := anyGrant(t, fx.byRegion["us-east-1"])
 		return fmt.Sprintf(`{"KeyId":"arn:aws:kms:us-east-1:%s:key/%s","GrantId":%q}`, account, key, id)
 	case "PutKeyPolicy":
 		return fmt.Sprintf(`{"KeyId":%q,"Policy":"%s"}`, key, anyPolicy)
@@ -96,7 +96,7 @@ func TestRandomHistories(t *testing.T) {
 	seen := map[string]int{}
 	rapid.Check(t, func(rt *rapid.T) {
 		w := newFixture("us-east-1", "eu-west-1", "ap-southeast-2")
-		w.watch = func(s *testRegion, c keyengine.Command, f keyengine.Facts) { checkDeterministic(rt, s, c, f) }
+		w.watch = func(r *testRegion, c keyengine.Command, f keyengine.Facts) { checkDeterministic(rt, r, c, f) }
 		w.must(rt, "us-east-1", "CreateKey", `{"MultiRegion":true}`)
 		w.must(rt, "us-east-1", "CreateKey", `{}`)
 		w.must(rt, "us-east-1", "CreateKey", `{"MultiRegion":true,"Origin":"EXTERNAL"}`)
@@ -124,76 +124,76 @@ func TestRandomHistories(t *testing.T) {
 	}
 }
 
-func randomStep(t *rapid.T, w *fixture) {
-	site := func(label string) *testRegion { return w.byRegion[rapid.SampledFrom(w.regions()).Draw(t, label)] }
+func randomStep(t *rapid.T, fx *fixture) {
+	site := func(label string) *testRegion { return fx.byRegion[rapid.SampledFrom(fx.regions()).Draw(t, label)] }
 	switch rapid.IntRange(0, 14).Draw(t, "kind") {
 	case 0:
-		w.now += int64(rapid.SampledFrom([]int{1_000, 60_000, 8 * day, 91 * day}).Draw(t, "wait"))
+		fx.now += int64(rapid.SampledFrom([]int{1_000, 60_000, 8 * day, 91 * day}).Draw(t, "wait"))
 	case 1:
-		_, err := w.runDue(site("due"))
+		_, err := fx.runDue(site("due"))
 		checkClientError(t, err)
 	case 2, 3:
-		randomMessage(t, w, site("from"), site("to"))
+		randomMessage(t, fx, site("from"), site("to"))
 	case 4:
-		w.converge(t)
+		fx.converge(t)
 	case 5: // this case and the next two run sequences that rarely occur by chance
-		w.converge(t)
-		to := rapid.SampledFrom(w.regions()).Draw(t, "to")
-		for _, at := range w.regions() {
-			_, _, err := w.call(w.byRegion[at], account, "UpdatePrimaryRegion", w.expand(`{"KeyId":"$k1","PrimaryRegion":"`+to+`"}`))
+		fx.converge(t)
+		to := rapid.SampledFrom(fx.regions()).Draw(t, "to")
+		for _, at := range fx.regions() {
+			_, _, err := fx.call(fx.byRegion[at], account, "UpdatePrimaryRegion", fx.expand(`{"KeyId":"$k1","PrimaryRegion":"`+to+`"}`))
 			checkClientError(t, err)
 		}
 	case 6:
 		at := site("ends")
-		_, _, err := w.call(at, account, "ScheduleKeyDeletion", w.expand(`{"KeyId":"$k1","PendingWindowInDays":7}`))
+		_, _, err := fx.call(at, account, "ScheduleKeyDeletion", fx.expand(`{"KeyId":"$k1","PendingWindowInDays":7}`))
 		checkClientError(t, err)
-		w.now += 7 * day
-		_, err = w.runDue(at)
+		fx.now += 7 * day
+		_, err = fx.runDue(at)
 		checkClientError(t, err)
 	case 7:
-		at := w.byRegion["us-east-1"]
+		at := fx.byRegion["us-east-1"]
 		for _, op := range []string{"CreateGrant", rapid.SampledFrom([]string{"RetireGrant", "RevokeGrant"}).Draw(t, "end")} {
-			_, _, err := w.call(at, account, op, w.expand(randomBody(t, w, op)))
+			_, _, err := fx.call(at, account, op, fx.expand(randomBody(t, fx, op)))
 			checkClientError(t, err)
 		}
 	case 8:
-		_, err := w.decide(site("used"), "", randomUses(t, w))
+		_, err := fx.decide(site("used"), "", randomUses(t, fx))
 		checkClientError(t, err)
 	case 9:
-		randomImports(t, w)
+		randomImports(t, fx)
 	default:
 		op := rapid.SampledFrom(mutations()).Draw(t, "op")
-		at := w.byRegion["us-east-1"] // the keys are created here, so most requests elsewhere fail
+		at := fx.byRegion["us-east-1"] // the keys are created here, so most requests elsewhere fail
 		if rapid.IntRange(0, 2).Draw(t, "elsewhere") == 0 {
 			at = site("at")
 		}
-		_, _, err := w.call(at, account, op, w.expand(randomBody(t, w, op)))
+		_, _, err := fx.call(at, account, op, fx.expand(randomBody(t, fx, op)))
 		checkClientError(t, err)
 	}
 }
 
 // randomImports imports a second key material, sometimes rotates to it, and then deletes it.
-func randomImports(t *rapid.T, w *fixture) {
+func randomImports(t *rapid.T, fx *fixture) {
 	call := func(region, op, more string) {
-		body := w.expand(`{"KeyId":"$k3"` + more + `}`)
-		_, _, err := w.call(w.byRegion[region], account, op, body)
+		body := fx.expand(`{"KeyId":"$k3"` + more + `}`)
+		_, _, err := fx.call(fx.byRegion[region], account, op, body)
 		checkClientError(t, err)
 	}
 	const forever = `,"ImportToken":"GA==","ExpirationModel":"KEY_MATERIAL_DOES_NOT_EXPIRE","EncryptedKeyMaterial":`
 	call("us-east-1", "ImportKeyMaterial", forever+`"AQ=="`)
 	call("us-east-1", "ImportKeyMaterial", forever+`"Ag==","ImportType":"NEW_KEY_MATERIAL"`)
 	if rapid.Bool().Draw(t, "bring") {
-		w.converge(t)
+		fx.converge(t)
 		call("eu-west-1", "ImportKeyMaterial", forever+`"Ag=="`)
 	}
 	if rapid.Bool().Draw(t, "rotate") {
-		w.converge(t)
+		fx.converge(t)
 		call("us-east-1", "RotateKeyOnDemand", "")
 	}
 	call("us-east-1", "DeleteImportedKeyMaterial", `,"KeyMaterialId":"$i02"`)
 }
 
-func randomMessage(t *rapid.T, w *fixture, from, to *testRegion) {
+func randomMessage(t *rapid.T, fx *fixture, from, to *testRegion) {
 	var refs []keyengine.Ref
 	for ref := range from.view().Families() {
 		refs = append(refs, ref)
@@ -207,9 +207,9 @@ func randomMessage(t *rapid.T, w *fixture, from, to *testRegion) {
 		if !l.Shared.Multi {
 			return // single-Region keys are never replicated
 		}
-		_, err = w.sendRecord(from, to, ref, rapid.Bool().Draw(t, "secrets"))
+		_, err = fx.sendRecord(from, to, ref, rapid.Bool().Draw(t, "secrets"))
 	} else {
-		_, err = w.sendStatus(from, to, ref)
+		_, err = fx.sendStatus(from, to, ref)
 	}
 	checkClientError(t, err)
 }
@@ -229,14 +229,14 @@ func checkClientError(t tb, err error) {
 
 // checkDeterministic runs Decide twice and checks that the results match and the rows are
 // unchanged.
-func checkDeterministic(t tb, s *testRegion, c keyengine.Command, f keyengine.Facts) {
-	before := dump(s.rows)
-	first, err1 := keyengine.Decide(s.view(), f, c)
-	second, err2 := keyengine.Decide(s.view(), f, c)
+func checkDeterministic(t tb, r *testRegion, c keyengine.Command, f keyengine.Facts) {
+	before := dump(r.rows)
+	first, err1 := keyengine.Decide(r.view(), f, c)
+	second, err2 := keyengine.Decide(r.view(), f, c)
 	if fmt.Sprint(err1) != fmt.Sprint(err2) || !slices.EqualFunc(first.Events, second.Events, sameEvent) {
 		t.Fatalf("%s is not deterministic: %v, %v", c.Operation(), err1, err2)
 	}
-	if dump(s.rows) != before {
+	if dump(r.rows) != before {
 		t.Fatalf("%s: Decide modified the rows", c.Operation())
 	}
 }
@@ -246,9 +246,9 @@ func sameEvent(a, b keyengine.Event) bool {
 	return x.Type == y.Type && x.Version == y.Version && bytes.Equal(x.Body, y.Body)
 }
 
-func checkEventsSurvive(t tb, w *fixture, seen map[string]int) {
-	for _, name := range w.regions() {
-		for _, e := range w.byRegion[name].log {
+func checkEventsSurvive(t tb, fx *fixture, seen map[string]int) {
+	for _, name := range fx.regions() {
+		for _, e := range fx.byRegion[name].log {
 			back, err := codec.Decode(codec.Encode(e))
 			if err != nil {
 				t.Fatal(err)

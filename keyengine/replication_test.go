@@ -91,11 +91,11 @@ func TestDecisionListsOnlyAcceptedMaterials(t *testing.T) {
 func TestPrecheck(t *testing.T) {
 	w, us, eu, ref := replicated(t)
 	unknown := keyengine.Ref{Account: account, KeyID: "mrk-00000000000000000000000000000009"}
-	code := func(f *kmsapi.Error) string {
-		if f == nil {
+	code := func(err *kmsapi.Error) string {
+		if err == nil {
 			return ""
 		}
-		return f.Code
+		return err.Code
 	}
 	twice := []family.Tag{{Key: "a"}, {Key: "a"}}
 	for _, c := range []struct {

@@ -21,23 +21,23 @@ func TestRotationNeedsKeyMaterial(t *testing.T) {
 }
 
 // startEmptyRotation applies the event with which releases up to 1.9.0 could start a rotation without key material.
-func startEmptyRotation(s *testRegion, ref keyengine.Ref) {
-	member, _ := s.view().Family(ref)
+func startEmptyRotation(region *testRegion, ref keyengine.Ref) {
+	member, _ := region.view().Family(ref)
 	r := member.Shared
 	r.Version.Seq++
 	r.PendingAt = start
 	r.Materials = append(slices.Clone(r.Materials), family.Material{Number: 2, CreatedAt: start, Type: family.OnDemand})
-	keyengine.Evolve(s.rows, s.place, keyengine.FamilyEvent{Ref: ref, Event: family.RotationStarted{Record: r}})
+	keyengine.Evolve(region.rows, region.place, keyengine.FamilyEvent{Ref: ref, Event: family.RotationStarted{Record: r}})
 }
 
 // startAutomaticRotation applies the event with which those releases then started the next automatic rotation.
-func startAutomaticRotation(s *testRegion, ref keyengine.Ref, id family.MaterialID) {
-	member, _ := s.view().Family(ref)
+func startAutomaticRotation(region *testRegion, ref keyengine.Ref, id family.MaterialID) {
+	member, _ := region.view().Family(ref)
 	r := member.Shared
 	r.Version.Seq++
 	r.Pending = id
 	r.Materials = append(slices.Clone(r.Materials), family.Material{ID: id, Number: 3, Type: family.Automatic})
-	keyengine.Evolve(s.rows, s.place, keyengine.FamilyEvent{Ref: ref, Event: family.RotationStarted{Record: r}})
+	keyengine.Evolve(region.rows, region.place, keyengine.FamilyEvent{Ref: ref, Event: family.RotationStarted{Record: r}})
 }
 
 func TestRotatingAgainRepairsEmptyRotation(t *testing.T) {

@@ -24,15 +24,15 @@ type Decoded struct {
 	Value any    // nil if the row does not exist
 }
 
-// NewestView returns a View of r that reads decoded rows from the cache k. Because k caches the
+// NewestView returns a View of r that reads decoded rows from the cache c. Because c caches the
 // latest state, r must be that state or an overlay on it.
-func NewestView(r rows.Reader, p Place, k RowCache) *View {
-	return &View{rows: r, place: p, cache: k, newest: true}
+func NewestView(r rows.Reader, p Place, c RowCache) *View {
+	return &View{rows: r, place: p, cache: c, newest: true}
 }
 
-// FrozenView returns a View of the snapshot r. It reuses a value from k only if the cached row
+// FrozenView returns a View of the snapshot r. It reuses a value from c only if the cached row
 // equals the snapshot's.
-func FrozenView(r rows.Reader, p Place, k RowCache) *View { return &View{rows: r, place: p, cache: k} }
+func FrozenView(r rows.Reader, p Place, c RowCache) *View { return &View{rows: r, place: p, cache: c} }
 
 // withOverlay returns a View of r, an overlay on v's rows, that shares v's cache.
 func (v *View) withOverlay(r rows.Reader) *View {

@@ -21,9 +21,9 @@ func ScopedSecretID(account string, id family.MaterialID) family.MaterialID {
 	return sha256.Sum256(slices.Concat([]byte("meridian/secret/scoped/1"), id[:], []byte(account)))
 }
 
-// SecretID returns the ID under which the key ref, whose state is l, stores key material id.
-func SecretID(ref Ref, l *family.MemberState, id family.MaterialID) family.MaterialID {
-	if l.ImportOf(id).Scoped {
+// SecretID returns the ID under which the key ref, whose state is s, stores key material id.
+func SecretID(ref Ref, s *family.MemberState, id family.MaterialID) family.MaterialID {
+	if s.ImportOf(id).Scoped {
 		return ScopedSecretID(ref.Account, id)
 	}
 	return id
@@ -40,8 +40,8 @@ func (v *View) KeySecret(ref Ref, id family.MaterialID) (leaf uint64, wrapped []
 
 // heldByOtherAccount reports whether an account other than ref's holds key material id unscoped.
 func heldByOtherAccount(r rows.Reader, ref Ref, id family.MaterialID) bool {
-	return slices.ContainsFunc(keysOfOtherAccounts(r, ref), func(l *family.MemberState) bool {
-		return slices.Contains(l.Held, id) && !l.ImportOf(id).Scoped
+	return slices.ContainsFunc(keysOfOtherAccounts(r, ref), func(s *family.MemberState) bool {
+		return slices.Contains(s.Held, id) && !s.ImportOf(id).Scoped
 	})
 }
 
@@ -56,12 +56,12 @@ func keysOfOtherAccounts(r rows.Reader, ref Ref) (keys []*family.MemberState) {
 	return keys
 }
 
-// deleteSecret deletes the row in which the key ref, whose state is l, stores key material id. Two keys that were
+// deleteSecret deletes the row in which the key ref, whose state is m, stores key material id. Two keys that were
 // imported below levelScopedImports may refer to one row, which then stays until neither does.
-func (s state) deleteSecret(ref Ref, l *family.MemberState, id family.MaterialID) {
-	mayBeShared := l.Shared.External() && !l.ImportOf(id).Scoped && counter(s, RowLevel) >= levelScopedImports
+func (s state) deleteSecret(ref Ref, m *family.MemberState, id family.MaterialID) {
+	mayBeShared := m.Shared.External() && !m.ImportOf(id).Scoped && counter(s, RowLevel) >= levelScopedImports
 	if mayBeShared && heldByOtherAccount(s, ref, id) {
 		return
 	}
-	s.Delete(SecretKey(SecretID(ref, l, id)))
+	s.Delete(SecretKey(SecretID(ref, m, id)))
 }

@@ -12,9 +12,9 @@ import (
 )
 
 // shares parses an identity file with AWS RAM shares, after expanding placeholders such as $k1.
-func (w *fixture) shares(t *testing.T, text string) *identity.Directory {
+func (fx *fixture) shares(t *testing.T, text string) *identity.Directory {
 	t.Helper()
-	d, err := identity.Parse([]byte(w.expand(text)))
+	d, err := identity.Parse([]byte(fx.expand(text)))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -142,9 +142,9 @@ shares:
 }
 
 // list pages through ListKeys one key at a time and returns the key IDs.
-func list(t *testing.T, w *fixture, acct string, d *identity.Directory, owners string) (ids []string) {
+func list(t *testing.T, fx *fixture, acct string, d *identity.Directory, owners string) (ids []string) {
 	t.Helper()
-	who := w.caller(t, policy.Root, "root", acct, nil)
+	who := fx.caller(t, policy.Root, "root", acct, nil)
 	who.Auth.Shares = d
 	marker := ""
 	for range 20 {
@@ -155,7 +155,7 @@ func list(t *testing.T, w *fixture, acct string, d *identity.Directory, owners s
 		if marker != "" {
 			members = append(members, `"Marker":"`+marker+`"`)
 		}
-		out, err := w.attempt(t, w.byRegion["us-east-1"], who, "ListKeys", "{"+strings.Join(members, ",")+"}")
+		out, err := fx.attempt(t, fx.byRegion["us-east-1"], who, "ListKeys", "{"+strings.Join(members, ",")+"}")
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -88,47 +88,47 @@ func newStateFixture(t tb, kind keyKind, state, op string) *stateFixture {
 }
 
 // store creates the key in a connected CloudHSM key store.
-func (w *stateFixture) store() {
-	w.t.Helper()
+func (f *stateFixture) store() {
+	f.t.Helper()
 	const here = "us-east-1"
-	w.must(w.t, here, "CreateCustomKeyStore", `{"CustomKeyStoreName":"hsm","CloudHsmClusterId":"cluster-2abcdefghij","KeyStorePassword":"password","TrustAnchorCertificate":"cert"}`)
-	w.must(w.t, here, "ConnectCustomKeyStore", `{"CustomKeyStoreId":"$hsm"}`)
-	if _, err := w.finishStoreTransitions(w.at, ""); err != nil {
-		w.t.Fatal(err)
+	f.must(f.t, here, "CreateCustomKeyStore", `{"CustomKeyStoreName":"hsm","CloudHsmClusterId":"cluster-2abcdefghij","KeyStorePassword":"password","TrustAnchorCertificate":"cert"}`)
+	f.must(f.t, here, "ConnectCustomKeyStore", `{"CustomKeyStoreId":"$hsm"}`)
+	if _, err := f.finishStoreTransitions(f.at, ""); err != nil {
+		f.t.Fatal(err)
 	}
-	w.must(w.t, here, "CreateKey", `{"Origin":"AWS_CLOUDHSM","CustomKeyStoreId":"$hsm"}`)
-	w.must(w.t, here, "CreateAlias", `{"TargetKeyId":"$k1","AliasName":"alias/old"}`)
+	f.must(f.t, here, "CreateKey", `{"Origin":"AWS_CLOUDHSM","CustomKeyStoreId":"$hsm"}`)
+	f.must(f.t, here, "CreateAlias", `{"TargetKeyId":"$k1","AliasName":"alias/old"}`)
 }
 
 // replica replicates the key to eu-west-1, stopping early if state is Creating.
-func (w *stateFixture) replica(state, spec string) {
-	w.t.Helper()
-	us, eu := w.byRegion["us-east-1"], w.byRegion["eu-west-1"]
-	w.must(w.t, "us-east-1", "ReplicateKey", `{"KeyId":"$k1","ReplicaRegion":"eu-west-1"}`)
-	if w.kind.role == "replica" {
-		w.at = eu
+func (f *stateFixture) replica(state, spec string) {
+	f.t.Helper()
+	us, eu := f.byRegion["us-east-1"], f.byRegion["eu-west-1"]
+	f.must(f.t, "us-east-1", "ReplicateKey", `{"KeyId":"$k1","ReplicaRegion":"eu-west-1"}`)
+	if f.kind.role == "replica" {
+		f.at = eu
 	}
 	if state == "Creating" {
-		l, _ := us.view().Family(w.ref)
-		if _, err := w.decide(eu, "", keyengine.ReceiveRecord{Record: l.Shared}); err != nil {
-			w.t.Fatal(err)
+		l, _ := us.view().Family(f.ref)
+		if _, err := f.decide(eu, "", keyengine.ReceiveRecord{Record: l.Shared}); err != nil {
+			f.t.Fatal(err)
 		}
 		return
 	}
-	w.converge(w.t)
-	w.importMaterial("eu-west-1", spec)
-	w.converge(w.t)
+	f.converge(f.t)
+	f.importMaterial("eu-west-1", spec)
+	f.converge(f.t)
 }
 
 // importMaterial imports the material of an EXTERNAL key. A symmetric key also gets a second
 // material that is pending rotation.
-func (w *stateFixture) importMaterial(region, spec string) {
-	w.t.Helper()
-	if !w.kind.imported {
+func (f *stateFixture) importMaterial(region, spec string) {
+	f.t.Helper()
+	if !f.kind.imported {
 		return
 	}
 	const text = `{"KeyId":"$k1","ImportToken":"GA==","ExpirationModel":"KEY_MATERIAL_DOES_NOT_EXPIRE","EncryptedKeyMaterial":`
-	w.must(w.t, region, "ImportKeyMaterial", text+`"AQ=="}`)
+	f.must(f.t, region, "ImportKeyMaterial", text+`"AQ=="}`)
 	if spec != "SYMMETRIC_DEFAULT" {
 		return
 	}
@@ -136,37 +136,37 @@ func (w *stateFixture) importMaterial(region, spec string) {
 	if region != "us-east-1" {
 		kind = "EXISTING_KEY_MATERIAL"
 	}
-	w.must(w.t, region, "ImportKeyMaterial", text+`"Ag==","ImportType":"`+kind+`"}`)
+	f.must(f.t, region, "ImportKeyMaterial", text+`"Ag==","ImportType":"`+kind+`"}`)
 }
 
-func (w *stateFixture) enter(state string) {
-	w.t.Helper()
-	here := w.at.place.Region
+func (f *stateFixture) enter(state string) {
+	f.t.Helper()
+	here := f.at.place.Region
 	switch state {
 	case "Disabled":
-		w.must(w.t, here, "DisableKey", `{"KeyId":"$k1"}`)
+		f.must(f.t, here, "DisableKey", `{"KeyId":"$k1"}`)
 	case "PendingDeletion", "PendingReplicaDeletion":
-		w.must(w.t, here, "ScheduleKeyDeletion", `{"KeyId":"$k1"}`)
+		f.must(f.t, here, "ScheduleKeyDeletion", `{"KeyId":"$k1"}`)
 	case "PendingImport":
-		w.must(w.t, here, "DeleteImportedKeyMaterial", `{"KeyId":"$k1"}`)
+		f.must(f.t, here, "DeleteImportedKeyMaterial", `{"KeyId":"$k1"}`)
 	case "Unavailable":
-		w.must(w.t, here, "DisconnectCustomKeyStore", `{"CustomKeyStoreId":"$hsm"}`)
+		f.must(f.t, here, "DisconnectCustomKeyStore", `{"CustomKeyStoreId":"$hsm"}`)
 	case "Updating":
-		w.must(w.t, "us-east-1", "UpdatePrimaryRegion", `{"KeyId":"$k1","PrimaryRegion":"eu-west-1"}`)
-		if w.kind.role != "replica" {
+		f.must(f.t, "us-east-1", "UpdatePrimaryRegion", `{"KeyId":"$k1","PrimaryRegion":"eu-west-1"}`)
+		if f.kind.role != "replica" {
 			return
 		}
-		if _, err := w.sendRecord(w.byRegion["us-east-1"], w.at, w.ref, true); err != nil {
-			w.t.Fatal(err)
+		if _, err := f.sendRecord(f.byRegion["us-east-1"], f.at, f.ref, true); err != nil {
+			f.t.Fatal(err)
 		}
 	}
 }
 
 // input returns a JSON request for op on the fixture's key.
-func (w *stateFixture) input(op string) string {
+func (f *stateFixture) input(op string) string {
 	text := body(op)
-	if w.kind.role == "managed" {
+	if f.kind.role == "managed" {
 		text = strings.ReplaceAll(text, "alias/old", "alias/aws/s3")
 	}
-	return w.expand(strings.ReplaceAll(text, ":us-east-1:", ":"+w.at.place.Region+":"))
+	return f.expand(strings.ReplaceAll(text, ":us-east-1:", ":"+f.at.place.Region+":"))
 }

@@ -137,7 +137,7 @@ func errReservedTag() error {
 func mergeTags(under, over []family.Tag) []family.Tag {
 	merged := slices.Clone(over)
 	for _, t := range under {
-		if !slices.ContainsFunc(over, func(o family.Tag) bool { return o.Key == t.Key }) {
+		if !slices.ContainsFunc(over, func(other family.Tag) bool { return other.Key == t.Key }) {
 			merged = append(merged, t)
 		}
 	}

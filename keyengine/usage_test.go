@@ -29,24 +29,24 @@ func (s *scenario) used(t *testing.T, d *datadriven.TestData, at *testRegion) st
 }
 
 // randomUses returns a RecordUse command with random keys and unordered timestamps.
-func randomUses(t *rapid.T, w *fixture) keyengine.RecordUse {
+func randomUses(t *rapid.T, fx *fixture) keyengine.RecordUse {
 	var c keyengine.RecordUse
 	for range rapid.IntRange(1, 4).Draw(t, "uses") {
-		key := fmt.Sprintf("$k%d", rapid.IntRange(1, min(3, w.keys)).Draw(t, "used"))
+		key := fmt.Sprintf("$k%d", rapid.IntRange(1, min(3, fx.keys)).Draw(t, "used"))
 		c.Uses = append(c.Uses, keyengine.Use{
-			Account: account, KeyID: w.expand(key), Operation: "Decrypt", RequestID: "u",
-			At: w.now - int64(rapid.IntRange(-1000, 10_000).Draw(t, "ago")),
+			Account: account, KeyID: fx.expand(key), Operation: "Decrypt", RequestID: "u",
+			At: fx.now - int64(rapid.IntRange(-1000, 10_000).Draw(t, "ago")),
 		})
 	}
 	return c
 }
 
 // checkUses verifies that every last-usage row belongs to an existing key.
-func checkUses(t tb, s *testRegion) {
+func checkUses(t tb, r *testRegion) {
 	t.Helper()
-	for k := range s.rows.Scan([]byte("c/used/"), nil) {
-		if _, ok := s.rows.Get([]byte("k/" + strings.TrimPrefix(string(k), "c/used/"))); !ok {
-			t.Errorf("%s: row %s without a key", s.place.Region, k)
+	for k := range r.rows.Scan([]byte("c/used/"), nil) {
+		if _, ok := r.rows.Get([]byte("k/" + strings.TrimPrefix(string(k), "c/used/"))); !ok {
+			t.Errorf("%s: row %s without a key", r.place.Region, k)
 		}
 	}
 }

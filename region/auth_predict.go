@@ -49,22 +49,22 @@ type Prediction struct {
 var allowAll, _ = policy.ParseIdentity(`{"Statement": {"Effect": "Allow", "Action": "*", "Resource": "*"}}`)
 
 // Predict is like [Region.Predict] for a state that no node serves. directory may be nil.
-func Predict(directory *identity.Directory, v *keyengine.View, now int64, q *RecordedRequest) Prediction {
+func Predict(directory *identity.Directory, v *keyengine.View, now int64, req *RecordedRequest) Prediction {
 	config := Config{Place: v.Place(), Directory: func() *identity.Directory { return directory }}
 	r := &Region{state: &state{authorizer: authorizer{Config: config}}}
-	return r.Predict(v, now, q)
+	return r.Predict(v, now, req)
 }
 
 // Predict evaluates a request against the state v at Region time now, without running it. Unlike a real
 // request, it does not stop at the first obstacle: it checks the alias, the authorization and the key's state.
-func (r *Region) Predict(v *keyengine.View, now int64, q *RecordedRequest) (p Prediction) {
-	facts, listed := r.recordedFacts(now, q)
+func (r *Region) Predict(v *keyengine.View, now int64, req *RecordedRequest) (p Prediction) {
+	facts, listed := r.recordedFacts(now, req)
 	auth := facts.Auth
-	if q.NewGrant != nil {
-		auth.Input = q.NewGrant
+	if req.NewGrant != nil {
+		auth.Input = req.NewGrant
 	}
 	hasIAM := auth.Caller.Kind != policy.Service
-	p.AssumedIAM = !listed || (q.External && hasIAM && len(auth.Policies.Identity) == 0)
+	p.AssumedIAM = !listed || (req.External && hasIAM && len(auth.Policies.Identity) == 0)
 	// The callback sees the key that the engine has found, and lets it go on to check the key's state.
 	var request *policy.Request
 	var policies policy.Policies
@@ -72,19 +72,20 @@ func (r *Region) Predict(v *keyengine.View, now int64, q *RecordedRequest) (p Pr
 		request, policies = found, *all
 		return policy.Decision{Allowed: true}
 	}
-	if q.Alias != "" && v.CheckPermission(facts, q.Permission, q.Alias) == nil {
+	if req.Alias != "" && v.CheckPermission(facts, req.Permission, req.Alias) == nil {
 		p.AliasTarget = request.Resource.ARN
 	}
-	if v.CheckPermission(facts, q.Permission, q.Key) != nil { // there is no such key
+	if v.CheckPermission(facts, req.Permission, req.Key) != nil { // there is no such key
 		return p
 	}
-	p.authorize(q, *request, policies)
-	if q.Key != "" && q.Permission != "DescribeKey" && q.Permission != "CreateGrant" { // these use no key material
-		_, err := v.Use(facts, q.Permission, q.Key)
+	p.authorize(req, *request, policies)
+	usesMaterial := req.Permission != "DescribeKey" && req.Permission != "CreateGrant"
+	if req.Key != "" && usesMaterial {
+		_, err := v.Use(facts, req.Permission, req.Key)
 		p.Unusable = err != nil
 	}
-	p.Allowed = p.Allowed || (auth.AuditOnly && !q.External)
-	if !listed && !q.External && auth.Caller.Kind != policy.FederatedUser {
+	p.Allowed = p.Allowed || (auth.AuditOnly && !req.External)
+	if !listed && !req.External && auth.Caller.Kind != policy.FederatedUser {
 		p.Explanation = Explanation{Reason: "no-principal"} // it has been removed from the identity file
 	}
 	return p
@@ -92,45 +93,45 @@ func (r *Region) Predict(v *keyengine.View, now int64, q *RecordedRequest) (p Pr
 
 // recordedFacts returns the input to authorization for a recorded request. listed reports whether the identity
 // file defines the caller.
-func (r *Region) recordedFacts(now int64, q *RecordedRequest) (facts keyengine.Facts, listed bool) {
-	known, status, _ := r.directory().LookupPrincipal(r.Place.Partition, q.Principal)
+func (r *Region) recordedFacts(now int64, req *RecordedRequest) (facts keyengine.Facts, listed bool) {
+	known, status, _ := r.directory().LookupPrincipal(r.Place.Partition, req.Principal)
 	caller := *cmp.Or(known, new(identity.Caller)) // the alias and the key's state do not depend on the caller
 	listed = known != nil && status == identity.Listed
-	q.complete(&caller.Attrs, listed)
+	req.complete(&caller.Attrs, listed)
 	auth := r.authRequestFor(&caller)
-	auth.ViaService, auth.EncryptionContext = q.ViaService, q.Context
+	auth.ViaService, auth.EncryptionContext = req.ViaService, req.Context
 	auth.Overrides = policy.Values{"aws:securetransport": {"true"}}
-	for key, value := range q.Facts {
+	for key, value := range req.Facts {
 		auth.Overrides[key] = nonEmpty(value)
 	}
 	return keyengine.Facts{Now: now, Auth: auth, Caller: caller.Principal()}, listed
 }
 
 // complete adds the record's facts to the caller. listed reports whether the identity file defines the caller.
-func (q *RecordedRequest) complete(who *policy.Principal, listed bool) {
-	if id := q.Facts["aws:userid"]; listed && q.External && id != "" && id != who.UserID {
-		q.Facts["aws:userid"] = "" // the identity file has made up another ID
+func (r *RecordedRequest) complete(who *policy.Principal, listed bool) {
+	if id := r.Facts["aws:userid"]; listed && r.External && id != "" && id != who.UserID {
+		r.Facts["aws:userid"] = "" // the identity file has made up another ID
 	} else if !listed {
 		who.UserID = id
-		who.Role = cmp.Or(q.Issuer, who.Role) // unlike the session's ARN, the issuer's has the role's path
-		who.User = cmp.Or(q.Issuer, who.User)
+		who.Role = cmp.Or(r.Issuer, who.Role) // unlike the session's ARN, the issuer's has the role's path
+		who.User = cmp.Or(r.Issuer, who.User)
 	}
-	if mfa := q.Facts["aws:multifactorauthpresent"]; mfa != "" {
+	if mfa := r.Facts["aws:multifactorauthpresent"]; mfa != "" {
 		who.MFA = new(mfa == "true")
 	}
-	if issued, err := time.Parse(time.RFC3339, q.Facts["aws:tokenissuetime"]); err == nil {
+	if issued, err := time.Parse(time.RFC3339, r.Facts["aws:tokenissuetime"]); err == nil {
 		who.TokenIssued = issued.UnixMilli()
 	}
 }
 
 // lacks reports whether the record leaves a condition key unknown.
-func (q *RecordedRequest) lacks(key string) bool {
-	for prefix, value := range q.Facts {
+func (r *RecordedRequest) lacks(key string) bool {
+	for prefix, value := range r.Facts {
 		if value == "" && strings.HasPrefix(key, prefix) {
 			return true
 		}
 	}
-	return q.External && !policy.SupportsKey(key)
+	return r.External && !policy.SupportsKey(key)
 }
 
 // callerKey matches the condition keys that depend on the caller, and not on the Region or the way to it.
@@ -139,28 +140,28 @@ var callerKey = regexp.MustCompile(
 )
 
 // authorize evaluates the policies, and records the decision and what it rests on.
-func (p *Prediction) authorize(q *RecordedRequest, r policy.Request, all policy.Policies) {
+func (p *Prediction) authorize(req *RecordedRequest, r policy.Request, all policy.Policies) {
 	keyOnly := all
 	keyOnly.Identity = nil
 	if p.AssumedIAM {
 		all.Identity = []policy.Attached{{Document: allowAll}}
-		p.Cases = policy.Cases(&r, &keyOnly, q.lacks, callerKey.MatchString)
-		p.CasesWithIAM = policy.Cases(&r, &all, q.lacks, callerKey.MatchString)
+		p.Cases = policy.Cases(&r, &keyOnly, req.lacks, callerKey.MatchString)
+		p.CasesWithIAM = policy.Cases(&r, &all, req.lacks, callerKey.MatchString)
 	} else {
-		p.Cases = policy.Cases(&r, &all, q.lacks, callerKey.MatchString)
+		p.Cases = policy.Cases(&r, &all, req.lacks, callerKey.MatchString)
 	}
-	d, missing := policy.EvaluatePartial(&r, &all, q.lacks)
-	byKey, byKeyMissing := policy.EvaluatePartial(&r, &keyOnly, q.lacks)
+	d, missing := policy.EvaluatePartial(&r, &all, req.lacks)
+	byKey, byKeyMissing := policy.EvaluatePartial(&r, &keyOnly, req.lacks)
 	switch {
 	case !d.Allowed:
-		own, aliases := r.Resource.Tags, append([]string{}, q.Aliases...) // nil selects the key's own aliases
+		own, aliases := r.Resource.Tags, append([]string{}, req.Aliases...) // nil selects the key's own aliases
 		allowedWith := func(tags map[string]string, aliases []string) bool {
 			r.Resource.Tags, r.Resource.Aliases = tags, aliases
-			d, _ := policy.EvaluatePartial(&r, &all, q.lacks)
+			d, _ := policy.EvaluatePartial(&r, &all, req.lacks)
 			return d.Allowed
 		}
-		p.NeedsAliases = allowedWith(q.Tags, aliases) && !allowedWith(q.Tags, nil)
-		p.NeedsTags = allowedWith(q.Tags, nil) || (p.NeedsAliases && !allowedWith(own, aliases))
+		p.NeedsAliases = allowedWith(req.Tags, aliases) && !allowedWith(req.Tags, nil)
+		p.NeedsTags = allowedWith(req.Tags, nil) || (p.NeedsAliases && !allowedWith(own, aliases))
 	case !byKey.Allowed:
 		p.NeedsIAM = true
 	case p.AssumedIAM || byKeyMissing == nil:

@@ -201,33 +201,33 @@ type ServedRequest struct {
 }
 
 // ExplainServed authorizes a request again on v, the state that served it, and explains the decision.
-func (r *Region) ExplainServed(v *keyengine.View, q *ServedRequest) (e Explanation, err error) {
-	facts, _ := r.recordedFacts(q.AtMillis, &q.RecordedRequest)
+func (r *Region) ExplainServed(v *keyengine.View, s *ServedRequest) (e Explanation, err error) {
+	facts, _ := r.recordedFacts(s.AtMillis, &s.RecordedRequest)
 	auth := facts.Auth
-	auth.Input, auth.Explain = audit.Input(q.Operation, q.Parameters), true
+	auth.Input, auth.Explain = audit.Input(s.Operation, s.Parameters), true
 	auth.Context = auth.Overrides // for the requests that KMS makes for the caller, which replace Given
-	if len(q.PrincipalTags) > 0 {
-		auth.Caller.Tags = q.PrincipalTags
-		delete(q.Facts, "aws:principaltag/") // which marks them as unknown
+	if len(s.PrincipalTags) > 0 {
+		auth.Caller.Tags = s.PrincipalTags
+		delete(s.Facts, "aws:principaltag/") // which marks them as unknown
 	}
 
 	var missing []string
 	auth.Evaluate = func(request *policy.Request, all *policy.Policies) policy.Decision {
-		_, missing = policy.EvaluatePartial(request, all, q.lacks)
+		_, missing = policy.EvaluatePartial(request, all, s.lacks)
 		return policy.Explain(request, all)
 	}
 	auth.OnDecision = func(d keyengine.AuthDecision) { e = newExplanation(d) }
 
 	switch {
-	case q.Failed != nil && q.Failed.Check == kmsapi.CheckSession:
-		err = r.repeatSessionCheck(auth, q.Failed)
-	case q.Failed != nil:
+	case s.Failed != nil && s.Failed.Check == kmsapi.CheckSession:
+		err = r.repeatSessionCheck(auth, s.Failed)
+	case s.Failed != nil:
 		auth.AuditOnly = false // it was enforced, so stop at the first denial
-		err = v.RepeatCheck(facts, q.Failed)
-	case q.Key == "":
-		err = v.AuthorizeResource(facts, q.Permission, q.Resource)
+		err = v.RepeatCheck(facts, s.Failed)
+	case s.Key == "":
+		err = v.AuthorizeResource(facts, s.Permission, s.Resource)
 	default:
-		err = v.CheckPermission(facts, q.Permission, q.Key)
+		err = v.CheckPermission(facts, s.Permission, s.Key)
 	}
 	if hasErrorCode(err, kmsapi.MalformedPolicyDocumentException) && !e.Allowed {
 		e.addNote("this is the lockout safety check: under the new key policy, the caller must have kms:PutKeyPolicy")
@@ -236,10 +236,10 @@ func (r *Region) ExplainServed(v *keyengine.View, q *ServedRequest) (e Explanati
 	switch {
 	case e.Reason == "": // no policy was evaluated
 		return e, err
-	case e.Soft && q.Denial == "":
+	case e.Soft && s.Denial == "":
 		e.addNote("the request went ahead because authorization is soft")
-	case q.hadResult(&e, err):
-		e.Message = q.Denial
+	case s.hadResult(&e, err):
+		e.Message = s.Denial
 	default:
 		e.addNote("this result differs from the response: " +
 			"the identity file has changed since, or something that is not recorded decided")
@@ -251,15 +251,15 @@ func (r *Region) ExplainServed(v *keyengine.View, q *ServedRequest) (e Explanati
 }
 
 // hadResult reports whether the request's response agrees with the decision and the error of the repeated check.
-func (q *ServedRequest) hadResult(e *Explanation, err error) bool {
+func (r *ServedRequest) hadResult(e *Explanation, err error) bool {
 	apiErr, denied := errors.AsType[*kmsapi.Error](err)
 	switch {
-	case q.Failed == nil:
-		return e.Allowed == (q.Denial == "")
-	case q.Failed.Reason == "": // another Region decided, and sent only its error
-		return denied && apiErr.Message == q.Denial
+	case r.Failed == nil:
+		return e.Allowed == (r.Denial == "")
+	case r.Failed.Reason == "": // another Region decided, and sent only its error
+		return denied && apiErr.Message == r.Denial
 	}
-	return e.Reason == q.Failed.Reason
+	return e.Reason == r.Failed.Reason
 }
 
 // repeatSessionCheck is like [keyengine.View.RepeatCheck] for an STS request.

@@ -100,10 +100,10 @@ func generateWithCanary(spec string) (primitive.Material, error) {
 type leakDetector struct{ secrets, lines atomic.Int64 }
 
 // Write implements io.Writer.
-func (s *leakDetector) Write(line []byte) (int, error) {
-	s.lines.Add(1)
+func (d *leakDetector) Write(line []byte) (int, error) {
+	d.lines.Add(1)
 	if shown := secretIn(line); shown != "" {
-		s.secrets.Add(1)
+		d.secrets.Add(1)
 	}
 	return len(line), nil
 }
@@ -209,26 +209,26 @@ func undeclared(operation, code string) bool {
 }
 
 // check describes what is wrong with a response, or returns "" if it is acceptable.
-func (h *hostile) check(op *kmsapi.Operation, a response) string {
+func (h *hostile) check(op *kmsapi.Operation, r response) string {
 	switch {
-	case secretIn(a.body) != "":
+	case secretIn(r.body) != "":
 		return "response leaks a secret"
 	case h.leaks.secrets.Load() > 0:
 		return "log leaks a secret"
-	case a.status == http.StatusOK:
-		if len(a.body) > 0 && !json.Valid(a.body) {
+	case r.status == http.StatusOK:
+		if len(r.body) > 0 && !json.Valid(r.body) {
 			return "response is not valid JSON"
 		}
 		return ""
-	case a.status >= http.StatusInternalServerError:
+	case r.status >= http.StatusInternalServerError:
 		return "server error"
-	case a.status != http.StatusBadRequest:
+	case r.status != http.StatusBadRequest:
 		return "unexpected HTTP status"
-	case a.code == "":
+	case r.code == "":
 		return "an error without a type"
-	case len(a.body) > 8192:
+	case len(r.body) > 8192:
 		return "an error of more than 8 KiB"
-	case slices.Contains(op.Errors, a.code), slices.Contains(commonErrors, a.code), undeclared(op.Name, a.code):
+	case slices.Contains(op.Errors, r.code), slices.Contains(commonErrors, r.code), undeclared(op.Name, r.code):
 		return ""
 	}
 	return "an error that the operation does not declare"

@@ -325,8 +325,8 @@ func (h *hostile) key(kind string) string {
 func (h *hostile) hasMLKEM() bool { return h.nodes[0].Place.Partition != "aws-cn" }
 
 // fill imports material into the key.
-func (k imported) fill(material []byte) {
-	k.do(0, "ImportKeyMaterial", k.importRequest("RSAES_OAEP_SHA_256", "RSA_2048", material), nil)
+func (imp imported) fill(material []byte) {
+	imp.do(0, "ImportKeyMaterial", imp.importRequest("RSAES_OAEP_SHA_256", "RSA_2048", material), nil)
 }
 
 // resetAfter discards the cached test resources if op is a mutation, which may have changed them.

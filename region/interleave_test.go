@@ -36,14 +36,14 @@ var acceptedDifferences = []struct {
 
 // TestInterleavedWrite commits one write after each read of each request.
 func TestInterleavedWrite(t *testing.T) {
-	forEachStart(t, histories[:1], func(x *explorer) { x.interrupt(x.singleWrites()) })
+	forEachStart(t, histories[:1], func(ex *explorer) { ex.interrupt(ex.singleWrites()) })
 }
 
 // TestInterleavedWrites does the same after every history, and also with two writes. MERIDIAN_TEST_SIZE=long adds the
 // sampled requests to every history, and lets the second write follow a later read than the first.
 func TestInterleavedWrites(t *testing.T) {
 	sizetest.Slow(t)
-	forEachStart(t, histories, func(x *explorer) { x.interrupt(slices.Concat(x.singleWrites(), x.writePairs())) })
+	forEachStart(t, histories, func(ex *explorer) { ex.interrupt(slices.Concat(ex.singleWrites(), ex.writePairs())) })
 }
 
 // TestSharedGroupCommit commits each write of the service model in one log record with each other write.
@@ -131,10 +131,10 @@ type explorer struct {
 
 // sampledRequests returns the requests to run after the current history. The first history gets all of them, and
 // each other one a different part of those that are sampled.
-func (x *explorer) sampledRequests() (sample []*action) {
+func (ex *explorer) sampledRequests() (sample []*action) {
 	const oneIn = 6
-	for i, request := range x.requests {
-		if !request.sampled || x.long || x.round == 0 || (i+x.round)%oneIn == 0 {
+	for i, request := range ex.requests {
+		if !request.sampled || ex.long || ex.round == 0 || (i+ex.round)%oneIn == 0 {
 			sample = append(sample, request)
 		}
 	}
@@ -148,21 +148,21 @@ type interference struct {
 }
 
 // singleWrites returns the writes that change the start state.
-func (x *explorer) singleWrites() (all []interference) {
-	for _, write := range x.sortedWrites() {
-		next := x.start.after(write).state
-		if !next.equal(x.start) {
-			all = append(all, interference{[]*action{write}, [][][]byte{x.start.changedRows(next)}})
+func (ex *explorer) singleWrites() (all []interference) {
+	for _, write := range ex.sortedWrites() {
+		next := ex.start.after(write).state
+		if !next.equal(ex.start) {
+			all = append(all, interference{[]*action{write}, [][][]byte{ex.start.changedRows(next)}})
 		}
 	}
 	return all
 }
 
 // writePairs returns each of singleWrites, followed by each other write that then changes the local Region.
-func (x *explorer) writePairs() (all []interference) {
-	for _, first := range x.singleWrites() {
-		between := x.start.after(first.writes[0]).state
-		for _, second := range x.sortedWrites() {
+func (ex *explorer) writePairs() (all []interference) {
+	for _, first := range ex.singleWrites() {
+		between := ex.start.after(first.writes[0]).state
+		for _, second := range ex.sortedWrites() {
 			changed := between.changedRows(between.after(second).state)
 			if second != first.writes[0] && len(changed) > 0 {
 				all = append(all, interference{[]*action{first.writes[0], second}, [][][]byte{first.changed[0], changed}})
@@ -173,23 +173,23 @@ func (x *explorer) writePairs() (all []interference) {
 }
 
 // interrupt runs each request beside another attempt of itself, and beside each interference that changes what it reads.
-func (x *explorer) interrupt(interferences []interference) {
-	for _, request := range x.sampledRequests() {
-		alone := x.start.after(request)
-		if !alone.state.equal(x.start) {
+func (ex *explorer) interrupt(interferences []interference) {
+	for _, request := range ex.sampledRequests() {
+		alone := ex.start.after(request)
+		if !alone.state.equal(ex.start) {
 			attempt := []*action{request.otherAttempt()}
 			for at := range alone.reads {
-				x.try(request, attempt, at, at)
+				ex.try(request, attempt, at, at)
 			}
 		}
 
 		for _, in := range interferences {
-			points := x.pointsFor(request, in)
+			points := ex.pointsFor(request, in)
 			for i, at := range points {
-				x.try(request, in.writes, at, at)
-				if x.long && len(in.writes) == 2 {
+				ex.try(request, in.writes, at, at)
+				if ex.long && len(in.writes) == 2 {
 					for _, later := range points[i+1:] {
-						x.try(request, in.writes, at, later)
+						ex.try(request, in.writes, at, later)
 					}
 				}
 			}
@@ -198,16 +198,16 @@ func (x *explorer) interrupt(interferences []interference) {
 }
 
 // pointsFor returns the indexes of the request's reads after which in is worth committing.
-func (x *explorer) pointsFor(request *action, in interference) []int {
+func (ex *explorer) pointsFor(request *action, in interference) []int {
 	var all []int
 	for _, changed := range in.changed {
-		points := readsOf(x.start.after(request).reads, changed)
+		points := readsOf(ex.start.after(request).reads, changed)
 		if len(points) == 0 {
 			return nil
 		}
 		all = append(all, points...)
 	}
-	if len(in.writes) == 2 && !x.bothMatter(request, in.writes[0], in.writes[1]) {
+	if len(in.writes) == 2 && !ex.bothMatter(request, in.writes[0], in.writes[1]) {
 		return nil
 	}
 	slices.Sort(all)
@@ -240,11 +240,11 @@ func readsOf(reads []string, changed [][]byte) (points []int) {
 
 // bothMatter reports whether each of two writes changes the request's response, alone or after the other.
 // Otherwise the pair would show no more than one of them does.
-func (x *explorer) bothMatter(request, first, second *action) bool {
-	afterFirst := x.start.after(first).state
-	none := x.start.after(request).response
+func (ex *explorer) bothMatter(request, first, second *action) bool {
+	afterFirst := ex.start.after(first).state
+	none := ex.start.after(request).response
 	onlyFirst := afterFirst.after(request).response
-	onlySecond := x.start.after(second).state.after(request).response
+	onlySecond := ex.start.after(second).state.after(request).response
 	both := afterFirst.after(second).state.after(request).response
 
 	firstMatters := none != onlyFirst || onlySecond != both
@@ -253,19 +253,19 @@ func (x *explorer) bothMatter(request, first, second *action) bool {
 }
 
 // try runs request. The first write commits after its read number at, and any second one after its read number later.
-func (x *explorer) try(request *action, writes []*action, at, later int) {
-	serial := x.serialOrders(request, writes)
-	ring := x.start.ring
-	if last := serial[len(serial)-1]; len(x.start.erasedLeaves(last.state)) > 0 {
+func (ex *explorer) try(request *action, writes []*action, at, later int) {
+	serial := ex.serialOrders(request, writes)
+	ring := ex.start.ring
+	if last := serial[len(serial)-1]; len(ex.start.erasedLeaves(last.state)) > 0 {
 		var err error
 		ring, err = cloneRing(ring)
 		if err != nil {
-			x.t.Fatal(err)
+			ex.t.Fatal(err)
 		}
 	}
 
 	var got outcomeOfOrder
-	e := newExecution(x.start, request.region, ring)
+	e := newExecution(ex.start, request.region, ring)
 	commit := func(count int) {
 		for len(got.writes) < count {
 			r := e.state.after(writes[len(got.writes)])
@@ -285,39 +285,39 @@ func (x *explorer) try(request *action, writes []*action, at, later int) {
 	commit(len(writes))
 	got.state = e.state
 
-	x.check(request, writes, got, serial, func() string {
-		return fmt.Sprintf("after its reads %d and %d (%q)", at, later, x.start.after(request).reads[at])
+	ex.check(request, writes, got, serial, func() string {
+		return fmt.Sprintf("after its reads %d and %d (%q)", at, later, ex.start.after(request).reads[at])
 	})
 }
 
 // shareCommits commits each request that writes together with each other client's write, in both orders.
-func (x *explorer) shareCommits() {
-	for _, request := range x.sampledRequests() {
+func (ex *explorer) shareCommits() {
+	for _, request := range ex.sampledRequests() {
 		if request.op == nil || !request.op.Mutating() {
 			continue
 		}
-		for _, write := range append(x.sortedWrites(), request.otherAttempt()) {
+		for _, write := range append(ex.sortedWrites(), request.otherAttempt()) {
 			isLocalRequest := write.op != nil && write.region == localRegion
-			if !isLocalRequest || x.start.after(write).state.equal(x.start) {
+			if !isLocalRequest || ex.start.after(write).state.equal(ex.start) {
 				continue
 			}
 			for _, order := range [][]*action{{request, write}, {write, request}} {
-				results, e := x.commitTogether(order)
-				x.sharedRecord = x.sharedRecord || slices.Contains(e.groupSizes, 2)
+				results, e := ex.commitTogether(order)
+				ex.sharedRecord = ex.sharedRecord || slices.Contains(e.groupSizes, 2)
 				got := outcomeOfOrder{request: results[request], writes: []result{results[write]}, state: e.state}
-				x.check(request, []*action{write}, got, x.serialOrders(request, []*action{write}), func() string {
+				ex.check(request, []*action{write}, got, ex.serialOrders(request, []*action{write}), func() string {
 					return "in one group commit, with " + order[0].name + " first"
 				})
 			}
 		}
 	}
-	if !x.sharedRecord {
-		x.t.Error("no log record had two commands")
+	if !ex.sharedRecord {
+		ex.t.Error("no log record had two commands")
 	}
 }
 
-func (x *explorer) commitTogether(actions []*action) (map[*action]result, *execution) {
-	e := newExecution(x.start, localRegion, x.start.ring)
+func (ex *explorer) commitTogether(actions []*action) (map[*action]result, *execution) {
+	e := newExecution(ex.start, localRegion, ex.start.ring)
 	results := map[*action]result{}
 	var requests []func()
 	for _, a := range actions {
@@ -351,9 +351,9 @@ func resultMatches(got, serial result) bool {
 }
 
 // serialOrders returns the outcome of running request before, between and after the writes.
-func (x *explorer) serialOrders(request *action, writes []*action) (all []outcomeOfOrder) {
+func (ex *explorer) serialOrders(request *action, writes []*action) (all []outcomeOfOrder) {
 	for position := range len(writes) + 1 {
-		o := outcomeOfOrder{state: x.start}
+		o := outcomeOfOrder{state: ex.start}
 		for _, a := range slices.Insert(slices.Clone(writes), position, request) {
 			r := o.state.after(a)
 			o.state = r.state
@@ -369,21 +369,21 @@ func (x *explorer) serialOrders(request *action, writes []*action) (all []outcom
 }
 
 // check records a violation unless got equals a serial order. when describes the moment at which the writes committed.
-func (x *explorer) check(
+func (ex *explorer) check(
 	request *action, writes []*action, got outcomeOfOrder, serial []outcomeOfOrder, when func() string,
 ) {
-	x.executions++
+	ex.executions++
 	problem := violation(got, serial)
 	if problem == "" {
 		return
 	}
 	class := strings.Fields(request.name)[0] + ": " + problem
-	if x.examples[class] != "" {
+	if ex.examples[class] != "" {
 		return
 	}
 
 	var example strings.Builder
-	fmt.Fprintf(&example, "  history [%s], request %s\n  beside", x.history, request.name)
+	fmt.Fprintf(&example, "  history [%s], request %s\n  beside", ex.history, request.name)
 	for _, write := range writes {
 		fmt.Fprintf(&example, " [%s]", write.name)
 	}
@@ -391,7 +391,7 @@ func (x *explorer) check(
 	for _, o := range serial {
 		fmt.Fprintf(&example, "\n  serial %.200s; other rows: %.80q", o.request.response, o.state.changedRows(got.state))
 	}
-	x.examples[class] = example.String()
+	ex.examples[class] = example.String()
 }
 
 // violation returns the way in which got differs from all serial orders, or "".

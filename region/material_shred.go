@@ -274,8 +274,8 @@ func (b *batch) withoutReimported(command keyengine.Command) keyengine.Command {
 		return keyengine.ConfirmDestroyed{}
 	}
 	poll.add(b.secrets)
-	c.Materials = slices.DeleteFunc(slices.Clone(c.Materials), func(m keyengine.Erased) bool {
-		return poll.stored[m.ID] || poll.stored[keyengine.ScopedSecretID(m.Ref.Account, m.ID)]
+	c.Materials = slices.DeleteFunc(slices.Clone(c.Materials), func(e keyengine.Erased) bool {
+		return poll.stored[e.ID] || poll.stored[keyengine.ScopedSecretID(e.Ref.Account, e.ID)]
 	})
 	return c
 }

@@ -112,10 +112,10 @@ func TestShreddingPollDoesNotCoverLaterDeletion(t *testing.T) {
 		})
 		fx.lead(0)
 		until(soon(t), func() bool { return fx.nodes[0].Level() >= keyengine.Level12 })
-		importAndDelete := func(k imported) {
+		importAndDelete := func(imp imported) {
 			material := bytes.Repeat([]byte{1}, 32)
-			fx.do(0, "ImportKeyMaterial", k.importRequest("RSAES_OAEP_SHA_256", "RSA_2048", material), nil)
-			fx.do(0, "DeleteImportedKeyMaterial", input("KeyId", k.id), nil)
+			fx.do(0, "ImportKeyMaterial", imp.importRequest("RSAES_OAEP_SHA_256", "RSA_2048", material), nil)
+			fx.do(0, "DeleteImportedKeyMaterial", input("KeyId", imp.id), nil)
 		}
 		finishPoll := func(wantUnconfirmed ...string) {
 			t.Helper()

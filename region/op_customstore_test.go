@@ -549,9 +549,9 @@ type spyLog struct {
 	onAppend func(entry []byte)
 }
 
-func (a *spyLog) Append(ctx context.Context, entry []byte) (eventlog.Position, error) {
-	a.onAppend(entry)
-	return a.Log.Append(ctx, entry)
+func (l *spyLog) Append(ctx context.Context, entry []byte) (eventlog.Position, error) {
+	l.onAppend(entry)
+	return l.Log.Append(ctx, entry)
 }
 
 // secretlessLog drops the key material from every entry, as a restore does if no key ring decrypts it.

@@ -42,10 +42,10 @@ func (fx *fixture) external(spec, usage string) imported {
 }
 
 // parameters calls GetParametersForImport on the given node.
-func (k imported) parameters(node int, algorithm, wrapper string) *kmsapi.GetParametersForImportResponse {
-	k.t.Helper()
+func (imp imported) parameters(node int, algorithm, wrapper string) *kmsapi.GetParametersForImportResponse {
+	imp.t.Helper()
 	out := new(kmsapi.GetParametersForImportResponse)
-	k.do(node, "GetParametersForImport", input("KeyId", k.id, "WrappingAlgorithm", algorithm, "WrappingKeySpec", wrapper), out)
+	imp.do(node, "GetParametersForImport", input("KeyId", imp.id, "WrappingAlgorithm", algorithm, "WrappingKeySpec", wrapper), out)
 	return out
 }
 
@@ -83,11 +83,11 @@ func wrap(t testing.TB, algorithm string, spki, material []byte) []byte {
 
 // importRequest returns an ImportKeyMaterial request body for material. more holds extra field
 // names and values.
-func (k imported) importRequest(algorithm, wrapper string, material []byte, more ...any) string {
-	k.t.Helper()
-	p := k.parameters(1, algorithm, wrapper) // a different node from the one that receives the import
+func (imp imported) importRequest(algorithm, wrapper string, material []byte, more ...any) string {
+	imp.t.Helper()
+	p := imp.parameters(1, algorithm, wrapper) // a different node from the one that receives the import
 	members := append([]any{
-		"KeyId", k.id, "ImportToken", p.ImportToken, "EncryptedKeyMaterial", wrap(k.t, algorithm, p.PublicKey, material),
+		"KeyId", imp.id, "ImportToken", p.ImportToken, "EncryptedKeyMaterial", wrap(imp.t, algorithm, p.PublicKey, material),
 		"ExpirationModel", "KEY_MATERIAL_DOES_NOT_EXPIRE",
 	}, more...)
 	return input(members...)

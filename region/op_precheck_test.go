@@ -21,8 +21,8 @@ type agreeingRelay struct {
 	onConsent func(replication.PrecheckRequest)
 }
 
-func (r *agreeingRelay) Precheck(_ context.Context, _ string, q replication.PrecheckRequest) (bool, *kmsapi.Error) {
-	r.onConsent(q)
+func (r *agreeingRelay) Precheck(_ context.Context, _ string, p replication.PrecheckRequest) (bool, *kmsapi.Error) {
+	r.onConsent(p)
 	return true, nil
 }
 
@@ -30,7 +30,7 @@ func (*agreeingRelay) Lag() []relay.Lag { return nil }
 
 func TestPrecheckNamesKey(t *testing.T) {
 	var got replication.PrecheckRequest
-	peer := &agreeingRelay{onConsent: func(q replication.PrecheckRequest) { got = q }}
+	peer := &agreeingRelay{onConsent: func(r replication.PrecheckRequest) { got = r }}
 	fx := newFixtureWith(t, fixtureConfig{
 		place: place, regions: []string{place.Region, "eu-west-1"}, logger: slog.New(slog.DiscardHandler),
 		relay: func(replication.Region) region.Relay { return peer },

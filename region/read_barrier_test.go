@@ -27,31 +27,31 @@ type readLog struct {
 	rows [][]byte
 }
 
-func (n *readLog) add(row []byte) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	n.rows = append(n.rows, bytes.Clone(row))
+func (l *readLog) add(row []byte) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.rows = append(l.rows, bytes.Clone(row))
 }
 
 // take returns and clears the recorded row keys.
-func (n *readLog) take() [][]byte {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	list := n.rows
-	n.rows = nil
+func (l *readLog) take() [][]byte {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	list := l.rows
+	l.rows = nil
 	return list
 }
 
-func (n recordingStore) Get(key []byte) ([]byte, bool) {
-	return recordingReader{n.Store, n.readLog}.Get(key)
+func (s recordingStore) Get(key []byte) ([]byte, bool) {
+	return recordingReader{s.Store, s.readLog}.Get(key)
 }
 
-func (n recordingStore) Scan(prefix, after []byte) iter.Seq2[[]byte, []byte] {
-	return recordingReader{n.Store, n.readLog}.Scan(prefix, after)
+func (s recordingStore) Scan(prefix, after []byte) iter.Seq2[[]byte, []byte] {
+	return recordingReader{s.Store, s.readLog}.Scan(prefix, after)
 }
 
-func (n recordingStore) View(f func(rows.Reader)) {
-	n.Store.View(func(r rows.Reader) { f(recordingReader{r, n.readLog}) })
+func (s recordingStore) View(f func(rows.Reader)) {
+	s.Store.View(func(r rows.Reader) { f(recordingReader{r, s.readLog}) })
 }
 
 type recordingReader struct {
@@ -59,15 +59,15 @@ type recordingReader struct {
 	*readLog
 }
 
-func (n recordingReader) Get(key []byte) ([]byte, bool) {
-	n.add(key)
-	return n.Reader.Get(key)
+func (r recordingReader) Get(key []byte) ([]byte, bool) {
+	r.add(key)
+	return r.Reader.Get(key)
 }
 
 // Scan records the prefix, because a scan also depends on the absence of rows.
-func (n recordingReader) Scan(prefix, after []byte) iter.Seq2[[]byte, []byte] {
-	n.add(prefix)
-	return n.Reader.Scan(prefix, after)
+func (r recordingReader) Scan(prefix, after []byte) iter.Seq2[[]byte, []byte] {
+	r.add(prefix)
+	return r.Reader.Scan(prefix, after)
 }
 
 // Under a read lease, a request waits only for writes to its declared subjects (keys and aliases).

@@ -180,7 +180,7 @@ func (fx *cacheFixture) query() authQuery {
 
 // authorize returns the authorization decision for q under view v.
 func (q authQuery) authorize(v *keyengine.View, key keyengine.Ref) (got keyengine.AuthDecision) {
-	a := &keyengine.AuthRequest{Caller: &q.who, Policies: new(policy.Policies), OnDecision: func(j keyengine.AuthDecision) { got = j }}
+	a := &keyengine.AuthRequest{Caller: &q.who, Policies: new(policy.Policies), OnDecision: func(d keyengine.AuthDecision) { got = d }}
 	f, id := facts(a), &key.KeyID
 	switch q.op {
 	case "Encrypt":
@@ -292,7 +292,7 @@ func TestRowCacheInvalidationRace(t *testing.T) {
 	id := arn.NewKeyID([16]byte{1}, false)
 	for name, invalidate := range map[string]func(k *region.RowCache, changed [][]byte){
 		"record":  (*region.RowCache).Changed,
-		"restore": func(k *region.RowCache, _ [][]byte) { k.Clear() },
+		"restore": func(c *region.RowCache, _ [][]byte) { c.Clear() },
 	} {
 		state := &trackedState{Memory: new(rows.Memory)}
 		decide := func(c keyengine.Command) {

@@ -152,33 +152,33 @@ type rewinder struct {
 // target, or as far as permitted if target is 0, and runs the request on that state. If the target is
 // out of reach, or the response is no different from the current one, done is false and the caller must
 // serve the request normally.
-func (w *rewinder) serve(ctx context.Context, target uint64) (out any, err error, done bool) {
-	current := w.try(ctx) // a trial run, without side effects
-	if !w.rewindThrough(target) {
+func (r *rewinder) serve(ctx context.Context, target uint64) (out any, err error, done bool) {
+	current := r.try(ctx) // a trial run, without side effects
+	if !r.rewindThrough(target) {
 		return nil, nil, false
 	}
-	past := w.try(ctx)
-	if !w.differs(past, current) {
+	past := r.try(ctx)
+	if !r.differs(past, current) {
 		return nil, nil, false
 	}
 	// A trial stops before it generates a key. In that case, run the request again with the real generator.
 	if errors.Is(past.err, errNotExecuted) {
-		past.out, past.err = w.run(ctx, w.live.Generator, w.op, w.call, w.in)
+		past.out, past.err = r.run(ctx, r.live.Generator, r.op, r.call, r.in)
 	}
 	// Label the response with the earlier log position, and the audit record with the injected fault.
-	w.live.setSession(w.call, w.seq)
-	w.call.Injected = inject.StaleRead
-	w.call.Set(stale.PositionHeader, strconv.FormatUint(w.seq, 10))
+	r.live.setSession(r.call, r.seq)
+	r.call.Injected = inject.StaleRead
+	r.call.Set(stale.PositionHeader, strconv.FormatUint(r.seq, 10))
 	return past.out, past.err, true
 }
 
 // rewindThrough undoes log records, newest first, through the one numbered target. It returns false if that
 // record does not affect the request or may not be hidden. A target of 0 undoes as much as permitted, and
 // succeeds if any undone record affects the request.
-func (w *rewinder) rewindThrough(target uint64) bool {
+func (r *rewinder) rewindThrough(target uint64) bool {
 	undidChange := false
 	for {
-		change, ok := w.undoNextChange()
+		change, ok := r.undoNextChange()
 		if !ok {
 			return target == 0 && undidChange
 		}
@@ -191,17 +191,17 @@ func (w *rewinder) rewindThrough(target uint64) bool {
 
 // alternatives lists the recent log records that changed the response to this request, newest
 // first. Each is a possible stale response.
-func (w *rewinder) alternatives(ctx context.Context) []stale.Alternative {
+func (r *rewinder) alternatives(ctx context.Context) []stale.Alternative {
 	list := []stale.Alternative{}
-	current := w.try(ctx)
+	current := r.try(ctx)
 	newer := current
 	for range maxProbedStates {
-		change, ok := w.undoNextChange()
+		change, ok := r.undoNextChange()
 		if !ok {
 			break
 		}
-		past := w.try(ctx)
-		if past.summary != newer.summary && w.differs(past, current) {
+		past := r.try(ctx)
+		if past.summary != newer.summary && r.differs(past, current) {
 			if apiErr, ok := errors.AsType[*kmsapi.Error](past.err); ok {
 				change.Error, change.Message = apiErr.Code, apiErr.Message
 			}
@@ -215,23 +215,23 @@ func (w *rewinder) alternatives(ctx context.Context) []stale.Alternative {
 // undoNextChange undoes log records up to and including the next one that affects the request, and
 // describes that record. It returns false if there is no such record or if a stale read may not hide
 // it. Any records undone in that case do not affect the request.
-func (w *rewinder) undoNextChange() (change stale.Alternative, ok bool) {
-	affects, mayAffect := w.readSet()
-	for len(w.entries) > 0 {
-		e := w.entries[0]
-		age := e.Age(w.live.Wall(), w.live.Now())
-		if e.Seq <= w.mustSee || age >= w.maxAge || (e.Erased && e.Touches(mayAffect)) {
+func (r *rewinder) undoNextChange() (change stale.Alternative, ok bool) {
+	affects, mayAffect := r.readSet()
+	for len(r.entries) > 0 {
+		e := r.entries[0]
+		age := e.Age(r.live.Wall(), r.live.Now())
+		if e.Seq <= r.mustSee || age >= r.maxAge || (e.Erased && e.Touches(mayAffect)) {
 			break
 		}
 		if !e.Touches(affects) {
-			w.undo()
+			r.undo()
 			continue
 		}
-		causes, stable := w.transitions(e)
+		causes, stable := r.transitions(e)
 		if stable {
 			break
 		}
-		w.undo()
+		r.undo()
 		return stale.Alternative{Before: e.Seq, Causes: causes, Age: age}, true
 	}
 	return change, false
@@ -239,15 +239,15 @@ func (w *rewinder) undoNextChange() (change stale.Alternative, ok bool) {
 
 // readSet returns predicates for the keys and aliases that the request depends on: now, in the
 // current state of the rewinder, and earlier, when an alias may have named any key of its account.
-func (w *rewinder) readSet() (now, earlier func(keyengine.Subject) bool) {
-	view, facts := keyengine.NewView(w.rows, w.live.Place), keyengine.Facts{Caller: w.call.Caller}
-	subjects, all := view.Subjects(facts, w.op.Name, w.in)
-	if id := kmsapi.Member[*string](w.in, "KeyId"); all && id != nil { // the key may be in another account
+func (r *rewinder) readSet() (now, earlier func(keyengine.Subject) bool) {
+	view, facts := keyengine.NewView(r.rows, r.live.Place), keyengine.Facts{Caller: r.call.Caller}
+	subjects, all := view.Subjects(facts, r.op.Name, r.in)
+	if id := kmsapi.Member[*string](r.in, "KeyId"); all && id != nil { // the key may be in another account
 		subjects, _ = view.Subjects(facts, "DescribeKey", &kmsapi.DescribeKeyRequest{KeyId: id})
 	}
-	anyAccount := w.op.Name == "ListRetirableGrants"
+	anyAccount := r.op.Name == "ListRetirableGrants"
 	now = func(s keyengine.Subject) bool {
-		return slices.Contains(subjects, s) || (all && (anyAccount || accountOf(s) == w.call.Caller.Account))
+		return slices.Contains(subjects, s) || (all && (anyAccount || accountOf(s) == r.call.Caller.Account))
 	}
 	earlier = func(s keyengine.Subject) bool {
 		return now(s) || slices.ContainsFunc(subjects, func(named keyengine.Subject) bool {
@@ -270,10 +270,10 @@ func accountOf(s keyengine.Subject) string {
 // include a ReplicateKey or UpdatePrimaryRegion that e advances without naming it, as when e applies a
 // message from another Region. settled is true if DescribeKey has already reported one of those two as
 // complete, so that e may no longer be hidden.
-func (w *rewinder) transitions(e *journal.Entry) (causes []string, stable bool) {
+func (r *rewinder) transitions(e *journal.Entry) (causes []string, stable bool) {
 	causes = slices.Clone(e.Operations)
 	for _, key := range e.MultiRegionKeys() {
-		cause := w.multiRegionOperation(e, key.Ref)
+		cause := r.multiRegionOperation(e, key.Ref)
 		if cause == "" {
 			continue
 		}
@@ -288,15 +288,15 @@ func (w *rewinder) transitions(e *journal.Entry) (causes []string, stable bool) 
 // multiRegionOperation compares a multi-Region key before and after e, the next log record to undo. It returns
 // "ReplicateKey" if e is a step in creating the replica, "UpdatePrimaryRegion" if it is a step in moving the
 // primary, and "" otherwise.
-func (w *rewinder) multiRegionOperation(e *journal.Entry, ref keyengine.Ref) string {
-	earlier := rows.NewOverlay(w.rows)
+func (r *rewinder) multiRegionOperation(e *journal.Entry, ref keyengine.Ref) string {
+	earlier := rows.NewOverlay(r.rows)
 	e.Undo(earlier)
-	before, existed := keyengine.NewView(earlier, w.live.Place).Family(ref)
-	after, exists := keyengine.NewView(w.rows, w.live.Place).Family(ref)
+	before, existed := keyengine.NewView(earlier, r.live.Place).Family(ref)
+	after, exists := keyengine.NewView(r.rows, r.live.Place).Family(ref)
 	switch {
 	case !exists || !after.Live(): // deleted
 		return ""
-	case !existed && slices.Contains(e.Operations, "CreateKey") && after.Shared.Primary == w.live.Place.Region:
+	case !existed && slices.Contains(e.Operations, "CreateKey") && after.Shared.Primary == r.live.Place.Region:
 		return "" // a new primary key, not a replica
 	case !existed || !before.Live() || before.State == family.Creating: // new, re-created or still being created
 		return "ReplicateKey"
@@ -314,14 +314,14 @@ type trial struct {
 }
 
 // try runs the request on the rewinder's current state.
-func (w *rewinder) try(ctx context.Context) (t trial) {
-	t.out, t.err = w.run(ctx, noGenerator{}, w.op, w.call, w.in)
+func (r *rewinder) try(ctx context.Context) (t trial) {
+	t.out, t.err = r.run(ctx, noGenerator{}, r.op, r.call, r.in)
 	var compared any
 	switch {
 	case errors.Is(t.err, errNotExecuted):
 	case t.err != nil:
 		compared = t.err.Error()
-	case w.op.Kind == kmsapi.DataPlane:
+	case r.op.Kind == kmsapi.DataPlane:
 		var ids []*string
 		for _, field := range [...]string{"KeyId", "SourceKeyId", "KeyMaterialId", "DestinationKeyMaterialId"} {
 			ids = append(ids, kmsapi.Member[*string](t.out, field))
@@ -340,12 +340,12 @@ func (w *rewinder) try(ctx context.Context) (t trial) {
 // the errors that AWS documents for eventual consistency. InvalidCiphertextException is never a stale
 // response: applications treat it as corruption, and AWS encrypts with new key material only once
 // that material can decrypt everywhere.
-func (w *rewinder) differs(past, current trial) bool {
+func (r *rewinder) differs(past, current trial) bool {
 	apiErr, rejected := errors.AsType[*kmsapi.Error](past.err)
 	switch {
 	case past.summary == current.summary:
 		return false
-	case w.op.Mutating():
+	case r.op.Mutating():
 		return hasErrorCode(past.err, kmsapi.NotFoundException) ||
 			hasErrorCode(past.err, kmsapi.KMSInvalidStateException) ||
 			hasErrorCode(past.err, kmsapi.DisabledException)

@@ -52,16 +52,16 @@ func TestSizes(t *testing.T) {
 	}
 }
 
-// measureSize takes TestSizes' measurements at c's current size and returns them as one line.
-func measureSize(t *testing.T, c *regiontest.LargeRegion, dir string) string {
-	quiet := c.Writes(func(i int) bool { return i < 500 })
+// measureSize takes TestSizes' measurements at l's current size and returns them as one line.
+func measureSize(t *testing.T, l *regiontest.LargeRegion, dir string) string {
+	quiet := l.Writes(func(i int) bool { return i < 500 })
 	path, done := filepath.Join(dir, "snapshot"), make(chan int64)
 	largest := peakMemory()
-	snap, err := c.Store.Snapshot()
+	snap, err := l.Store.Snapshot()
 	if err != nil {
 		t.Fatal(err)
 	}
-	at, keys, start := c.Store.Meta(), c.Keys, time.Now()
+	at, keys, start := l.Store.Meta(), l.Keys, time.Now()
 	var took time.Duration
 	go func() {
 		size := saveSnapshot(t, path, snap)
@@ -69,7 +69,7 @@ func measureSize(t *testing.T, c *regiontest.LargeRegion, dir string) string {
 		done <- size
 	}()
 	var size int64
-	concurrent := c.Writes(func(int) bool {
+	concurrent := l.Writes(func(int) bool {
 		select {
 		case size = <-done:
 			return false
@@ -79,13 +79,13 @@ func measureSize(t *testing.T, c *regiontest.LargeRegion, dir string) string {
 	})
 	memory := largest()
 	snap.Release()
-	if c.Store.Meta().Seq == at.Seq {
+	if l.Store.Meta().Seq == at.Seq {
 		t.Errorf("%d keys: no writes completed during the snapshot", keys)
 	}
-	disk := c.Store.Stats().DiskBytes
-	c.Close()
-	restored := restoreSnapshot(t, c.StoreConfig(filepath.Join(dir, "new")), path, at)
-	opened := measured(c.Open)
+	disk := l.Store.Stats().DiskBytes
+	l.Close()
+	restored := restoreSnapshot(t, l.StoreConfig(filepath.Join(dir, "new")), path, at)
+	opened := measured(l.Open)
 	return fmt.Sprintf("%d keys, %d records, %d MiB on disk; CreateKey p50 %v p99 %v; "+
 		"snapshot of %d MiB written in %v with at most %d MiB of memory, checked in %v with %d, restored in %v with %d; start from local files %v with %d; "+
 		"a write is applied in p50 %v p99 %v worst %v of %d, beside the snapshot p50 %v p99 %v worst %v of %d (p99 × %.1f)",

@@ -51,11 +51,11 @@ func validateParts(parts []Item, kinds ...Kind) error {
 	return nil
 }
 
-func (p *Item) size() int {
-	size := len(p.Body)
-	if p.Sealed != nil {
-		size += len(p.Sealed.Enc)
-		for _, b := range p.Sealed.Boxes {
+func (item *Item) size() int {
+	size := len(item.Body)
+	if item.Sealed != nil {
+		size += len(item.Sealed.Enc)
+		for _, b := range item.Sealed.Boxes {
 			size += len(b.ID) + len(b.Ciphertext)
 		}
 	}
@@ -142,16 +142,16 @@ func (s *session) sendBatch(messages []*relay.Message) {
 // not decrypt that message's key material, it stores the peer's current HPKE public key (sealing
 // key) and returns errCannotOpen.
 func (s *session) handlePartResponse(
-	ctx context.Context, kind Kind, i, parts int, a *ResponseBody, e *Envelope,
+	ctx context.Context, kind Kind, i, parts int, b *ResponseBody, e *Envelope,
 ) (*relay.Response, error) {
 	switch {
-	case a.Code == CodeRetry, a.Code == CodeRejected: // applies to the whole batch
-		return s.handleResponse(ctx, kind, a, e)
-	case a.Code != CodeBatch || len(a.Parts) != parts:
+	case b.Code == CodeRetry, b.Code == CodeRejected: // applies to the whole batch
+		return s.handleResponse(ctx, kind, b, e)
+	case b.Code != CodeBatch || len(b.Parts) != parts:
 		return nil, fmt.Errorf("invalid response to a batch of %d replication messages: "+
-			"got response code %d with %d results, want one result per message", parts, a.Code, len(a.Parts))
+			"got response code %d with %d results, want one result per message", parts, b.Code, len(b.Parts))
 	}
-	part := a.Parts[i]
+	part := b.Parts[i]
 	own, err := DecodeBody[ResponseBody](part.Body)
 	if err != nil {
 		return nil, err
@@ -163,12 +163,12 @@ func (s *session) handlePartResponse(
 	return s.handleResponse(ctx, kind, own, e.withPart(part))
 }
 
-// withPart returns a copy of batch envelope e that contains only part p.
-func (e *Envelope) withPart(p Item) *Envelope {
+// withPart returns a copy of batch envelope e that contains only part item.
+func (e *Envelope) withPart(item Item) *Envelope {
 	alone := *e
-	alone.Kind = p.Kind
-	alone.Body = p.Body
-	alone.Sealed = p.Sealed
+	alone.Kind = item.Kind
+	alone.Body = item.Body
+	alone.Sealed = item.Sealed
 	return &alone
 }
 

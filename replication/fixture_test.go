@@ -58,55 +58,55 @@ type fakeRegion struct {
 
 var _ replication.Region = (*fakeRegion)(nil)
 
-func (s *fakeRegion) View(f func(*keyengine.View)) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.viewPanics > 0 {
-		s.viewPanics--
+func (r *fakeRegion) View(f func(*keyengine.View)) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.viewPanics > 0 {
+		r.viewPanics--
 		panic("a defect")
 	}
-	f(keyengine.NewView(&s.rows, s.place))
+	f(keyengine.NewView(&r.rows, r.place))
 }
 
-func (s *fakeRegion) Propose(ctx context.Context, c keyengine.Command, secrets []eventlog.Secret) error {
+func (r *fakeRegion) Propose(ctx context.Context, c keyengine.Command, secrets []eventlog.Secret) error {
 	time.Sleep(time.Millisecond) // simulated commit latency
 	if err := ctx.Err(); err != nil {
 		return err
 	}
-	_, err := s.decide(c, secrets)
+	_, err := r.decide(c, secrets)
 	return err
 }
 
-func (s *fakeRegion) decide(c keyengine.Command, secrets []eventlog.Secret) (any, error) {
+func (r *fakeRegion) decide(c keyengine.Command, secrets []eventlog.Secret) (any, error) {
 	changed := make(map[keyengine.Ref]bool)
-	d, err := s.append(c, secrets, changed)
+	d, err := r.append(c, secrets, changed)
 	if err != nil {
 		return nil, err
 	}
-	s.relay.Changed(s.Now(), slices.Collect(maps.Keys(changed))...)
+	r.relay.Changed(r.Now(), slices.Collect(maps.Keys(changed))...)
 	return d.Reply, nil
 }
 
-func (s *fakeRegion) append(c keyengine.Command, secrets []eventlog.Secret, changed map[keyengine.Ref]bool) (keyengine.Decision, error) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.proposeErr != nil {
-		return keyengine.Decision{}, s.proposeErr
+func (r *fakeRegion) append(c keyengine.Command, secrets []eventlog.Secret, changed map[keyengine.Ref]bool) (keyengine.Decision, error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.proposeErr != nil {
+		return keyengine.Decision{}, r.proposeErr
 	}
 	facts := keyengine.Facts{
-		Now: time.Now().Add(s.ahead).UnixMilli(), RequestID: "r", HandoffTimeout: 30_000,
+		Now: time.Now().Add(r.ahead).UnixMilli(), RequestID: "r", HandoffTimeout: 30_000,
 		Caller: kmsapi.Principal{Account: account, ARN: caller}, Regions: []string{east, west, south},
 	}
-	d, err := keyengine.Decide(keyengine.NewView(&s.rows, s.place), facts, c)
+	d, err := keyengine.Decide(keyengine.NewView(&r.rows, r.place), facts, c)
 	if err != nil {
 		return d, err
 	}
-	tooNew := func(e keyengine.Event) bool { return codec.Level(codec.Encode(e)) > s.stuckAtLevel }
-	if s.stuckAtLevel > 0 && slices.ContainsFunc(d.Events, tooNew) {
-		return keyengine.Decision{}, kmsapi.Errorf(kmsapi.KMSInternalException, "it needs a feature level that %s does not have", s.place.Region) // mirrors the real proposer
+	tooNew := func(e keyengine.Event) bool { return codec.Level(codec.Encode(e)) > r.stuckAtLevel }
+	if r.stuckAtLevel > 0 && slices.ContainsFunc(d.Events, tooNew) {
+		return keyengine.Decision{}, kmsapi.Errorf(kmsapi.KMSInternalException, "it needs a feature level that %s does not have", r.place.Region) // mirrors the real proposer
 	}
 	for _, e := range d.Events {
-		keyengine.Evolve(&s.rows, s.place, e)
+		keyengine.Evolve(&r.rows, r.place, e)
 		if e, ok := e.(keyengine.FamilyEvent); ok {
 			changed[e.Ref] = true
 		}
@@ -114,48 +114,48 @@ func (s *fakeRegion) append(c keyengine.Command, secrets []eventlog.Secret, chan
 	for _, secret := range secrets {
 		id := family.MaterialID(secret.ID)
 		if slices.ContainsFunc(d.Materials, func(m keyengine.AcceptedMaterial) bool { return m.ID == id }) {
-			s.rows.Put(keyengine.SecretKey(id), canonical.Marshal(keyengine.SecretRow{Leaf: secret.Leaf, Wrapped: secret.Wrapped}))
+			r.rows.Put(keyengine.SecretKey(id), canonical.Marshal(keyengine.SecretRow{Leaf: secret.Leaf, Wrapped: secret.Wrapped}))
 		}
 	}
 	if len(d.Events) > 0 {
-		s.records++
+		r.records++
 	}
 	return d, nil
 }
 
-func (s *fakeRegion) Precheck(context.Context, replication.PrecheckRequest) *kmsapi.Error {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.precheckPanics {
+func (r *fakeRegion) Precheck(context.Context, replication.PrecheckRequest) *kmsapi.Error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.precheckPanics {
 		panic("a defect")
 	}
-	if s.afterPrecheck != nil {
-		defer s.afterPrecheck()
+	if r.afterPrecheck != nil {
+		defer r.afterPrecheck()
 	}
-	return s.precheckErr
+	return r.precheckErr
 }
 
-func (s *fakeRegion) Now() int64 {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return time.Now().Add(s.ahead).UnixMilli()
+func (r *fakeRegion) Now() int64 {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return time.Now().Add(r.ahead).UnixMilli()
 }
 
-func (s *fakeRegion) Life() uint64 {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return max(s.life, keyengine.NewView(&s.rows, s.place).Life())
+func (r *fakeRegion) Life() uint64 {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return max(r.life, keyengine.NewView(&r.rows, r.place).Life())
 }
 
-func (s *fakeRegion) StartRecovery(ctx context.Context, remembered uint64) error {
-	return s.Propose(ctx, keyengine.BeginLife{Life: remembered + 1}, nil)
+func (r *fakeRegion) StartRecovery(ctx context.Context, remembered uint64) error {
+	return r.Propose(ctx, keyengine.BeginLife{Life: remembered + 1}, nil)
 }
 
 // backup returns a copy of the Region's rows, for use with restore.
-func (s *fakeRegion) backup() (backup rows.Memory) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for k, v := range s.rows.Scan(nil, nil) {
+func (r *fakeRegion) backup() (backup rows.Memory) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for k, v := range r.rows.Scan(nil, nil) {
 		backup.Put(bytes.Clone(k), bytes.Clone(v))
 	}
 	return backup
@@ -164,26 +164,26 @@ func (s *fakeRegion) backup() (backup rows.Memory) {
 func (fx *fixture) restore(region string, backup rows.Memory, life uint64) {
 	s := fx.regions[region]
 	s.relay.Stop()
-	s.set(func(s *fakeRegion) { s.rows = backup })
+	s.set(func(r *fakeRegion) { r.rows = backup })
 	fx.do(region, keyengine.BeginLife{Life: life})
 	fx.lead(s)
 }
 
-func (s *fakeRegion) set(change func(*fakeRegion)) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	change(s)
+func (r *fakeRegion) set(change func(*fakeRegion)) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	change(r)
 }
 
-func (s *fakeRegion) logged() int {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.records
+func (r *fakeRegion) logged() int {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.records
 }
 
-func (s *fakeRegion) family(ref keyengine.Ref) *family.MemberState {
+func (r *fakeRegion) family(ref keyengine.Ref) *family.MemberState {
 	out := new(family.MemberState)
-	s.View(func(v *keyengine.View) {
+	r.View(func(v *keyengine.View) {
 		if l, ok := v.Family(ref); ok {
 			out = l
 		}
@@ -192,12 +192,12 @@ func (s *fakeRegion) family(ref keyengine.Ref) *family.MemberState {
 }
 
 // dump returns the Region's key-related rows as text, for comparing states.
-func (s *fakeRegion) dump() string {
-	s.mu.Lock()
-	defer s.mu.Unlock()
+func (r *fakeRegion) dump() string {
+	r.mu.Lock()
+	defer r.mu.Unlock()
 	var b bytes.Buffer
 	for _, prefix := range []string{"k/", "f/", "c/", "m/", "o/", "t/"} {
-		for k, v := range s.rows.Scan([]byte(prefix), nil) {
+		for k, v := range r.rows.Scan([]byte(prefix), nil) {
 			fmt.Fprintf(&b, "%q=%x\n", k, v)
 		}
 	}
@@ -205,26 +205,26 @@ func (s *fakeRegion) dump() string {
 }
 
 // plain returns the plaintext of a key material that the Region holds.
-func (s *fakeRegion) plain(t *testing.T, ref keyengine.Ref, id family.MaterialID) []byte {
+func (r *fakeRegion) plain(t *testing.T, ref keyengine.Ref, id family.MaterialID) []byte {
 	t.Helper()
 	var leaf uint64
 	var wrapped []byte
 	var ok bool
-	s.View(func(v *keyengine.View) { leaf, wrapped, ok = v.Secret(id) })
+	r.View(func(v *keyengine.View) { leaf, wrapped, ok = v.Secret(id) })
 	if !ok {
-		t.Fatalf("%s does not hold %v", s.place.Region, id)
+		t.Fatalf("%s does not hold %v", r.place.Region, id)
 	}
-	m, err := s.ring.Unwrap(leaf, keyring.Binding{
-		Partition: s.place.Partition, Account: ref.Account, KeyID: ref.KeyID, ID: id, Spec: "SYMMETRIC_DEFAULT",
+	m, err := r.ring.Unwrap(leaf, keyring.Binding{
+		Partition: r.place.Partition, Account: ref.Account, KeyID: ref.KeyID, ID: id, Spec: "SYMMETRIC_DEFAULT",
 	}, wrapped)
 	if err != nil {
-		t.Fatalf("%s: unwrap %v: %v", s.place.Region, id, err)
+		t.Fatalf("%s: unwrap %v: %v", r.place.Region, id, err)
 	}
 	return m.Bytes()
 }
 
 // material generates and wraps new key material, as a real Region does.
-func (s *fakeRegion) material(t *testing.T, ref keyengine.Ref) (keyengine.NewMaterial, []eventlog.Secret) {
+func (r *fakeRegion) material(t *testing.T, ref keyengine.Ref) (keyengine.NewMaterial, []eventlog.Secret) {
 	t.Helper()
 	m, err := primitive.ReadMaterial(rand.Reader, 32)
 	if err != nil {
@@ -233,8 +233,8 @@ func (s *fakeRegion) material(t *testing.T, ref keyengine.Ref) (keyengine.NewMat
 	var random [32]byte
 	_, _ = rand.Read(random[:])
 	id := keyring.MaterialID(family.OriginAWS, ref.KeyID, random[:])
-	wrapped, err := s.ring.Wrap(rand.Reader, keyring.Transit, keyring.Binding{
-		Partition: s.place.Partition, Account: ref.Account, KeyID: ref.KeyID, ID: id, Spec: "SYMMETRIC_DEFAULT",
+	wrapped, err := r.ring.Wrap(rand.Reader, keyring.Transit, keyring.Binding{
+		Partition: r.place.Partition, Account: ref.Account, KeyID: ref.KeyID, ID: id, Spec: "SYMMETRIC_DEFAULT",
 	}, m)
 	if err != nil {
 		t.Fatal(err)
@@ -282,15 +282,15 @@ func withFixture(t *testing.T, o membus.Options, test func(fx *fixture)) {
 	})
 }
 
-func (fx *fixture) newRelay(s *fakeRegion, peers []replication.Peer) *replication.Relay {
+func (fx *fixture) newRelay(r *fakeRegion, peers []replication.Peer) *replication.Relay {
 	return replication.New(replication.Config{
-		Place: s.place, ClusterID: cluster, Peers: peers, Region: s, Ring: s.ring, Bus: s.bus, Settings: fx.settings,
+		Place: r.place, ClusterID: cluster, Peers: peers, Region: r, Ring: r.ring, Bus: r.bus, Settings: fx.settings,
 	})
 }
 
-func (fx *fixture) lead(s *fakeRegion) {
+func (fx *fixture) lead(r *fakeRegion) {
 	fx.t.Helper()
-	if err := s.relay.Start(1); err != nil {
+	if err := r.relay.Start(1); err != nil {
 		fx.t.Fatal(err)
 	}
 }

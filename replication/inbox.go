@@ -91,11 +91,11 @@ func (p *pendingResponses) register(m *relay.Message) (response <-chan *relay.Re
 	}
 }
 
-func (p *pendingResponses) deliver(a *relay.Response) {
+func (p *pendingResponses) deliver(r *relay.Response) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if c := p.waiting[a.ID]; c != nil {
-		c <- a
-		delete(p.waiting, a.ID) // a second send could block
+	if c := p.waiting[r.ID]; c != nil {
+		c <- r
+		delete(p.waiting, r.ID) // a second send could block
 	}
 }

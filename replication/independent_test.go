@@ -21,7 +21,7 @@ func (fx *fixture) createIndependent(region string, ref keyengine.Ref) {
 func (fx *fixture) deleteKey(region string, ref keyengine.Ref) {
 	fx.t.Helper()
 	fx.do(region, keyengine.ScheduleKeyDeletion{Request: &kmsapi.ScheduleKeyDeletionRequest{KeyId: &ref.KeyID}})
-	fx.regions[region].set(func(s *fakeRegion) { s.ahead += 40 * 24 * time.Hour })
+	fx.regions[region].set(func(r *fakeRegion) { r.ahead += 40 * 24 * time.Hour })
 	fx.do(region, keyengine.RunDue{Ref: ref})
 }
 

@@ -25,10 +25,10 @@ func (fx *fixture) updateSettings(change func(*replication.Settings)) {
 
 // lag sets a lag profile with a constant delay for each given class.
 func (fx *fixture) lag(classes map[lagprofile.Class]time.Duration) {
-	fx.updateSettings(func(d *replication.Settings) {
-		d.Lag = lagprofile.Profile{Seed: 7, Classes: map[lagprofile.Class]lagprofile.Dist{}}
+	fx.updateSettings(func(s *replication.Settings) {
+		s.Lag = lagprofile.Profile{Seed: 7, Classes: map[lagprofile.Class]lagprofile.Dist{}}
 		for c, delay := range classes {
-			d.Lag.Classes[c] = lagprofile.Fixed(delay)
+			s.Lag.Classes[c] = lagprofile.Fixed(delay)
 		}
 	})
 }
@@ -143,7 +143,7 @@ func TestAdvancingTimeReleasesDelayedMessages(t *testing.T) {
 		if got, want := lag.NextDueMillis, started+3*time.Hour.Milliseconds(); got != want {
 			t.Errorf("NextDueMillis = %v, want %v", got, want)
 		}
-		fx.regions[east].set(func(s *fakeRegion) { s.ahead = 3 * time.Hour })
+		fx.regions[east].set(func(r *fakeRegion) { r.ahead = 3 * time.Hour })
 		fx.regions[east].relay.TimeMoved()
 		fx.within(time.Second, "the replica is there", func() bool { return fx.converged(ref, east, west) })
 	})
@@ -154,12 +154,12 @@ func TestAdvancingTimeReleasesDelayedMessages(t *testing.T) {
 func TestNewLeaderKeepsDelay(t *testing.T) {
 	for _, changes := range []int{0, 3} {
 		withFixture(t, quick, func(fx *fixture) {
-			fx.updateSettings(func(d *replication.Settings) {
+			fx.updateSettings(func(s *replication.Settings) {
 				p, err := lagprofile.Preset("azure-mhsm-like")
 				if err != nil {
 					t.Fatal(err)
 				}
-				p.Seed, d.Lag = 99, p
+				p.Seed, s.Lag = 99, p
 			})
 			time.Sleep(time.Second)
 			ref := fx.create(east)
@@ -208,7 +208,7 @@ func TestPausedReplication(t *testing.T) {
 		ref := fx.create(east)
 		fx.replicate(east, ref, west, south)
 		fx.within(time.Second, "converged", func() bool { return fx.converged(ref, east, west, south) && fx.idle() })
-		fx.updateSettings(func(d *replication.Settings) { d.Paused = []string{west} })
+		fx.updateSettings(func(s *replication.Settings) { s.Paused = []string{west} })
 		other := fx.create(east)
 		fx.replicate(east, other, west, south)
 		fx.rotate(west, fx.create(west))
@@ -230,7 +230,7 @@ func TestPausedReplication(t *testing.T) {
 		if l := fx.member(west, other); l.State != family.None {
 			t.Errorf("another leader ended the pause: %v", l.State)
 		}
-		fx.updateSettings(func(d *replication.Settings) { d.Paused = nil })
+		fx.updateSettings(func(s *replication.Settings) { s.Paused = nil })
 		fx.within(2*time.Second, "the west has caught up", func() bool { return fx.converged(other, east, west, south) })
 	})
 }

@@ -28,7 +28,7 @@ func TestLinkUsesLowerFeatureLevel(t *testing.T) {
 			}
 		}
 		raise := func(region string, level uint32) {
-			fx.regions[region].set(func(s *fakeRegion) { keyengine.Evolve(&s.rows, s.place, keyengine.LevelRaised{Level: level}) })
+			fx.regions[region].set(func(r *fakeRegion) { keyengine.Evolve(&r.rows, r.place, keyengine.LevelRaised{Level: level}) })
 		}
 		const base = keyengine.BaseLevel
 		holds("at first", nil)
@@ -48,7 +48,7 @@ func TestLevelIsAnnouncedImmediately(t *testing.T) {
 		time.Sleep(time.Second) // let the links come up
 		for _, region := range []string{east, west} {
 			raise := keyengine.LevelRaised{Level: keyengine.BaseLevel + 1}
-			fx.regions[region].set(func(s *fakeRegion) { keyengine.Evolve(&s.rows, s.place, raise) })
+			fx.regions[region].set(func(r *fakeRegion) { keyengine.Evolve(&r.rows, r.place, raise) })
 			fx.regions[region].relay.LevelRaised()
 		}
 		fx.within(time.Second, "both know", func() bool {
@@ -78,8 +78,8 @@ func TestUndecodablePrecheckFails(t *testing.T) {
 // Region that needs an upgrade.
 func TestUnreadableMessageSuggestsUpgrade(t *testing.T) {
 	withFixture(t, reliable, func(fx *fixture) {
-		fx.regions[west].set(func(s *fakeRegion) {
-			keyengine.Evolve(&s.rows, s.place, keyengine.LevelRaised{Level: keyengine.FeatureLevel + 1})
+		fx.regions[west].set(func(r *fakeRegion) {
+			keyengine.Evolve(&r.rows, r.place, keyengine.LevelRaised{Level: keyengine.FeatureLevel + 1})
 		})
 		time.Sleep(10 * time.Second)
 		beyond := canonical.Marshal(map[int]string{1: "of the next level"})
@@ -96,13 +96,13 @@ func TestUnreadableMessageSuggestsUpgrade(t *testing.T) {
 func TestNewerRecordWaitsForUpgrade(t *testing.T) {
 	withFixture(t, reliable, func(fx *fixture) {
 		ref := fx.create(east)
-		fx.regions[west].set(func(s *fakeRegion) { s.stuckAtLevel = keyengine.Level13 })
+		fx.regions[west].set(func(r *fakeRegion) { r.stuckAtLevel = keyengine.Level13 })
 		fx.replicate(east, ref, west)
 		time.Sleep(10 * time.Second)
 		if fx.regions[west].family(ref).Live() {
 			t.Error("the replica exists before its Region's upgrade")
 		}
-		fx.regions[west].set(func(s *fakeRegion) { s.stuckAtLevel = 0 })
+		fx.regions[west].set(func(r *fakeRegion) { r.stuckAtLevel = 0 })
 		fx.within(time.Minute, "the replica exists", func() bool { return fx.converged(ref, east, west) })
 	})
 }

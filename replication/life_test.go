@@ -29,9 +29,9 @@ func TestResponseOfEarlierLifeIsWithheld(t *testing.T) {
 	withFixture(t, reliable, func(fx *fixture) {
 		time.Sleep(time.Second)
 		target := fx.regions[west]
-		target.set(func(s *fakeRegion) {
-			s.precheckErr = kmsapi.Errorf(kmsapi.AccessDeniedException, "decided in life 1")
-			s.afterPrecheck = func() { s.life, s.precheckErr = 2, nil }
+		target.set(func(r *fakeRegion) {
+			r.precheckErr = kmsapi.Errorf(kmsapi.AccessDeniedException, "decided in life 1")
+			r.afterPrecheck = func() { r.life, r.precheckErr = 2, nil }
 		})
 		if _, denial := fx.regions[east].relay.Precheck(fx.t.Context(), west, precheckOf(fx.create(east))); denial != nil {
 			fx.t.Errorf("the response of life 2 was %v", denial)

@@ -41,11 +41,11 @@ func (s *session) link(peer string) *link {
 
 // invalidate calls change while nothing is reading the anti-entropy buckets, and makes the next
 // read rebuild them from all keys.
-func (s *digests) invalidate(change func()) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.changedMu.Lock()
-	defer s.changedMu.Unlock()
+func (d *digests) invalidate(change func()) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.changedMu.Lock()
+	defer d.changedMu.Unlock()
 	change()
-	s.changed = nil
+	d.changed = nil
 }

@@ -73,14 +73,14 @@ func (s *session) verifyAndServe(ctx context.Context, src string, kind Kind, raw
 	return s.responseFor(src, kind, raw, a, sealed, err)
 }
 
-// responseFor returns response a if err is nil. Otherwise it returns a rejection for a stale,
+// responseFor returns response b if err is nil. Otherwise it returns a rejection for a stale,
 // forged or malformed request, and CodeRetry for any other error.
 func (s *session) responseFor(
-	src string, kind Kind, raw []byte, a *ResponseBody, sealed *Sealed, err error,
+	src string, kind Kind, raw []byte, b *ResponseBody, sealed *Sealed, err error,
 ) (*ResponseBody, *Sealed) {
 	switch {
 	case err == nil:
-		return a, sealed
+		return b, sealed
 	case errors.Is(err, errStaleLife):
 		return rejection(err.Error()), nil
 	case isPoison(err):

@@ -247,13 +247,13 @@ func TestAntiEntropyRepairsLostObligation(t *testing.T) {
 		s.relay.Stop()
 		ref := fx.create(east)
 		fx.replicate(east, ref, west)
-		s.set(func(s *fakeRegion) {
+		s.set(func(r *fakeRegion) {
 			var lost [][]byte
-			for k := range s.rows.Scan([]byte("o/"), nil) {
+			for k := range r.rows.Scan([]byte("o/"), nil) {
 				lost = append(lost, append([]byte(nil), k...))
 			}
 			for _, k := range lost {
-				s.rows.Delete(k)
+				r.rows.Delete(k)
 			}
 			if len(lost) == 0 {
 				t.Error("there was no obligation to lose")
@@ -313,7 +313,7 @@ func TestMoreMaterialsThanFitInOneEnvelope(t *testing.T) {
 		s := fx.regions[east]
 		fx.do(east, keyengine.EnableKeyRotation{Request: &kmsapi.EnableKeyRotationRequest{KeyId: &ref.KeyID}})
 		for range 70 {
-			s.set(func(s *fakeRegion) { s.ahead += 366 * 24 * time.Hour })
+			s.set(func(r *fakeRegion) { r.ahead += 366 * 24 * time.Hour })
 			m, secrets := s.material(t, ref)
 			fx.do(east, keyengine.RunDue{Ref: ref, Material: m}, secrets...)
 		}
@@ -335,7 +335,7 @@ func TestReplicaDeletionReachesPrimary(t *testing.T) {
 			fx.do(region, keyengine.ScheduleKeyDeletion{Request: &kmsapi.ScheduleKeyDeletionRequest{KeyId: &ref.KeyID, PendingWindowInDays: new(int32(7))}})
 		}
 		due := func(region string) {
-			fx.regions[region].set(func(s *fakeRegion) { s.ahead += 8 * 24 * time.Hour })
+			fx.regions[region].set(func(r *fakeRegion) { r.ahead += 8 * 24 * time.Hour })
 			fx.do(region, keyengine.RunDue{Ref: ref})
 		}
 		due(west)
@@ -358,7 +358,7 @@ func TestPrecheck(t *testing.T) {
 			t.Errorf("refused: %v", f)
 		}
 		no := &kmsapi.Error{Code: kmsapi.LimitExceededException, Message: "too many keys"}
-		fx.regions[west].set(func(s *fakeRegion) { s.precheckErr = no })
+		fx.regions[west].set(func(r *fakeRegion) { r.precheckErr = no })
 		if _, f := relay.Precheck(context.Background(), west, pre); f == nil || *f != *no {
 			t.Errorf("a denied precheck returned %v", f)
 		}
@@ -380,7 +380,7 @@ func TestPrecheckWaitsForElection(t *testing.T) {
 		time.Sleep(time.Second)
 		pre := precheckOf(fx.create(east))
 		relay := fx.regions[east].relay
-		decide := func(err *kmsapi.Error) { fx.regions[west].set(func(s *fakeRegion) { s.precheckErr = err }) }
+		decide := func(err *kmsapi.Error) { fx.regions[west].set(func(r *fakeRegion) { r.precheckErr = err }) }
 		if accepted, apiErr := relay.Precheck(context.Background(), west, pre); !accepted || apiErr != nil {
 			t.Errorf("a healthy Region: %t, %v", accepted, apiErr)
 		}
@@ -409,7 +409,7 @@ func TestPrecheckWaitsForElection(t *testing.T) {
 func TestPanicInHandlerDropsOnlyThatMessage(t *testing.T) {
 	withFixture(t, reliable, func(fx *fixture) {
 		time.Sleep(time.Second)
-		fx.regions[west].set(func(s *fakeRegion) { s.precheckPanics = true })
+		fx.regions[west].set(func(r *fakeRegion) { r.precheckPanics = true })
 		ref := fx.create(east)
 		if _, f := fx.regions[east].relay.Precheck(context.Background(), west, precheckOf(ref)); f != nil {
 			t.Errorf("a panic was reported as a denial: %v", f)
@@ -419,7 +419,7 @@ func TestPanicInHandlerDropsOnlyThatMessage(t *testing.T) {
 		if l := fx.regions[west].family(ref); l.State != family.None {
 			t.Errorf("west is %v", l.State)
 		}
-		fx.regions[west].set(func(s *fakeRegion) { s.precheckPanics = false })
+		fx.regions[west].set(func(r *fakeRegion) { r.precheckPanics = false })
 		fx.within(31*time.Second, "converged", func() bool { return fx.converged(ref, east, west) })
 	})
 }
@@ -430,12 +430,12 @@ func TestSessionRestartsAfterPanic(t *testing.T) {
 	withFixture(t, reliable, func(fx *fixture) {
 		time.Sleep(time.Second)
 		ref := fx.create(east)
-		fx.regions[east].set(func(s *fakeRegion) { s.viewPanics = 3 })
+		fx.regions[east].set(func(r *fakeRegion) { r.viewPanics = 3 })
 		fx.replicate(east, ref, west)
 		time.Sleep(10 * time.Second)
-		fx.regions[east].set(func(s *fakeRegion) {
-			if s.viewPanics > 0 {
-				t.Errorf("%d injected panics were not triggered", s.viewPanics)
+		fx.regions[east].set(func(r *fakeRegion) {
+			if r.viewPanics > 0 {
+				t.Errorf("%d injected panics were not triggered", r.viewPanics)
 			}
 		})
 		fx.within(31*time.Second, "converged", func() bool { return fx.converged(ref, east, west) })
@@ -444,8 +444,8 @@ func TestSessionRestartsAfterPanic(t *testing.T) {
 
 func TestDeclinedReplicaIsMarkedGone(t *testing.T) {
 	withFixture(t, reliable, func(fx *fixture) {
-		fx.regions[west].set(func(s *fakeRegion) {
-			s.precheckErr = &kmsapi.Error{Code: kmsapi.LimitExceededException, Message: "too many keys"}
+		fx.regions[west].set(func(r *fakeRegion) {
+			r.precheckErr = &kmsapi.Error{Code: kmsapi.LimitExceededException, Message: "too many keys"}
 		})
 		ref := fx.create(east)
 		fx.replicate(east, ref, west)
@@ -466,22 +466,22 @@ func TestDeclinedReplicaIsMarkedGone(t *testing.T) {
 
 func TestRetriesWhilePeerLogIsUnavailable(t *testing.T) {
 	withFixture(t, reliable, func(fx *fixture) {
-		fx.regions[west].set(func(s *fakeRegion) { s.proposeErr = context.DeadlineExceeded })
+		fx.regions[west].set(func(r *fakeRegion) { r.proposeErr = context.DeadlineExceeded })
 		ref := fx.create(east)
 		fx.replicate(east, ref, west)
 		time.Sleep(time.Minute)
 		if l := fx.regions[west].family(ref); l.State != family.None {
 			t.Errorf("west is %v", l.State)
 		}
-		fx.regions[west].set(func(s *fakeRegion) { s.proposeErr = nil })
+		fx.regions[west].set(func(r *fakeRegion) { r.proposeErr = nil })
 		fx.within(31*time.Second, "converged", func() bool { return fx.converged(ref, east, west) })
 
 		time.Sleep(time.Minute) // go idle, so that a retry and not anti-entropy repairs the next outage
-		fx.regions[west].set(func(s *fakeRegion) { s.proposeErr = context.DeadlineExceeded })
+		fx.regions[west].set(func(r *fakeRegion) { r.proposeErr = context.DeadlineExceeded })
 		again := fx.create(east)
 		fx.replicate(east, again, west)
 		time.Sleep(2 * time.Second)
-		fx.regions[west].set(func(s *fakeRegion) { s.proposeErr = nil })
+		fx.regions[west].set(func(r *fakeRegion) { r.proposeErr = nil })
 		fx.within(4*time.Second, "the next one too", func() bool { return fx.converged(again, east, west) })
 		if n := len(fx.regions[west].relay.Poison()); n > 0 {
 			t.Errorf("%d messages were classified as poison", n)

@@ -46,12 +46,12 @@ func (s *state) Now() int64 { return s.now }
 
 // DueTimes returns when the simulated replication delays allow a key's updates to be sent. It
 // implements relay.State.
-func (s *state) DueTimes(ref keyengine.Ref, to string, c AckedStatus) DueTimes {
+func (s *state) DueTimes(ref keyengine.Ref, to string, a AckedStatus) DueTimes {
 	profile := s.config.Settings.Current().Lag
 	if profile.Instant() || s.config.Settings.isExempt(ref) {
 		return DueTimes{}
 	}
-	return s.schedule.DueTimes(&profile, s.config.Place.Region, ref, s.Family(ref), to, c, s.now)
+	return s.schedule.DueTimes(&profile, s.config.Place.Region, ref, s.Family(ref), to, a, s.now)
 }
 
 // Paused reports whether replication with a peer Region is paused. It implements relay.State.

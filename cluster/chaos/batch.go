@@ -69,29 +69,29 @@ func (n *nemesis) admit(rule OverlapRule, faults ...Fault) (s faultBatch) {
 
 // injectBatch injects the faults of a batch, and returns their results once all have been undone. The results are empty
 // if ctx ends before they begin.
-func (n *nemesis) injectBatch(ctx context.Context, s faultBatch) []Applied {
-	results := make([]Applied, len(s.faults))
+func (n *nemesis) injectBatch(ctx context.Context, b faultBatch) []Applied {
+	results := make([]Applied, len(b.faults))
 	reason, displaced := "the load had ended", ""
-	for _, earlier := range s.overruns {
+	for _, earlier := range b.overruns {
 		if ctx.Err() == nil {
 			reason = "it was still waiting for the end of " + earlier.String()
-			n.progress.print(n.rec.Now(), fmt.Sprintf("delayed: %s, until the end of %s", s.faults[0], earlier))
+			n.progress.print(n.rec.Now(), fmt.Sprintf("delayed: %s, until the end of %s", b.faults[0], earlier))
 		}
-		if earlier.For == 0 || earlier.writtenEnd() > s.faults[0].At { // the schedule does not say that it comes first
+		if earlier.For == 0 || earlier.writtenEnd() > b.faults[0].At { // the schedule does not say that it comes first
 			const text = "it cannot overlap %s %s, which was not over yet: start it later"
 			displaced = fmt.Sprintf(text, earlier.At, earlier)
 		}
 		<-earlier.over
 	}
 	if ctx.Err() != nil {
-		for _, f := range s.faults {
+		for _, f := range b.faults {
 			n.retire(f, Missed{Fault: f.Fault, Text: f.String(), Reason: reason})
 		}
 		return results
 	}
 
 	var injectors []*injector
-	for _, f := range s.faults {
+	for _, f := range b.faults {
 		injectors = append(injectors, n.newInjector(ctx, f.Fault))
 	}
 	var wg sync.WaitGroup
@@ -99,7 +99,7 @@ func (n *nemesis) injectBatch(ctx context.Context, s faultBatch) []Applied {
 		inj.result.TimingNote = displaced
 		wg.Go(func() {
 			results[i] = inj.run()
-			n.retire(s.faults[i])
+			n.retire(b.faults[i])
 		})
 		if inj.result.Fault.takesEffectAtOnce() {
 			<-inj.inEffect

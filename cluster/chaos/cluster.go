@@ -33,21 +33,21 @@ type ClusterOptions struct {
 
 // StartCluster starts a multi-process cluster in a temporary directory. The returned function stops
 // the cluster and deletes the directory.
-func StartCluster(ctx context.Context, p ClusterOptions) (c *operate.Cluster, end func() error, err error) {
-	tmpDir := p.TempDir
+func StartCluster(ctx context.Context, o ClusterOptions) (c *operate.Cluster, end func() error, err error) {
+	tmpDir := o.TempDir
 	if tmpDir == "" {
-		tmpDir, err = os.MkdirTemp(p.Dir, "meridian-chaos-")
+		tmpDir, err = os.MkdirTemp(o.Dir, "meridian-chaos-")
 		if err != nil {
 			return nil, nil, err
 		}
 	}
 	dir := filepath.Join(tmpDir, "cluster")
 	silent := func(string, ...any) {}
-	options := operate.Options{Regions: p.Regions, Nodes: p.Nodes, Port: p.Port, AnyPort: p.Port == 0}
-	options.Identity = p.Identity
-	c, err = operate.Prepare(dir, options, p.Program, silent)
+	options := operate.Options{Regions: o.Regions, Nodes: o.Nodes, Port: o.Port, AnyPort: o.Port == 0}
+	options.Identity = o.Identity
+	c, err = operate.Prepare(dir, options, o.Program, silent)
 	if err == nil {
-		err = shortenLog(dir, p.Disposable)
+		err = shortenLog(dir, o.Disposable)
 	}
 	if err != nil {
 		return nil, nil, errors.Join(err, os.RemoveAll(tmpDir))
@@ -61,7 +61,7 @@ func StartCluster(ctx context.Context, p ClusterOptions) (c *operate.Cluster, en
 		}
 		return os.RemoveAll(tmpDir)
 	}
-	p.Note("starting a cluster in %s", dir)
+	o.Note("starting a cluster in %s", dir)
 	limit, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
 	if err = c.Detach(limit); err == nil {

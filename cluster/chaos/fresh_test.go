@@ -36,8 +36,8 @@ func TestChangesCountAtOnce(t *testing.T) {
 	most := sizetest.Budget(t, 10)
 	pause := max(200*time.Millisecond, 10*time.Second/time.Duration(most)) // spreads the changes across the run
 	s := search{more: func(_ int, all *counters) bool {
-		return slices.ContainsFunc(accessChanges, func(l accessChange) bool {
-			return all.get(l.change) < most || all.get("stale responses after "+l.change) == 0
+		return slices.ContainsFunc(accessChanges, func(c accessChange) bool {
+			return all.get(c.change) < most || all.get("stale responses after "+c.change) == 0
 		})
 	}}
 	s.play = func(t *testing.T, a attempt, stats *counters) *violation {
@@ -103,56 +103,56 @@ var sharedKeyInput = kms.CreateKeyInput{Policy: policy("kms:Encrypt")}
 var accessChanges = []accessChange{
 	{
 		change: "DisableKey", key: sharedKeyInput,
-		close: func(d *accessProbe) error { return second(d.DisableKey(d.ctx, &kms.DisableKeyInput{KeyId: &d.key})) },
-		open:  func(d *accessProbe) error { return second(d.EnableKey(d.ctx, &kms.EnableKeyInput{KeyId: &d.key})) },
+		close: func(a *accessProbe) error { return second(a.DisableKey(a.ctx, &kms.DisableKeyInput{KeyId: &a.key})) },
+		open:  func(a *accessProbe) error { return second(a.EnableKey(a.ctx, &kms.EnableKeyInput{KeyId: &a.key})) },
 	},
 	{
 		change: "ScheduleKeyDeletion", key: sharedKeyInput,
-		close: func(d *accessProbe) error {
-			return second(d.ScheduleKeyDeletion(d.ctx, &kms.ScheduleKeyDeletionInput{KeyId: &d.key}))
+		close: func(a *accessProbe) error {
+			return second(a.ScheduleKeyDeletion(a.ctx, &kms.ScheduleKeyDeletionInput{KeyId: &a.key}))
 		},
-		open: func(d *accessProbe) error {
-			if err := second(d.CancelKeyDeletion(d.ctx, &kms.CancelKeyDeletionInput{KeyId: &d.key})); err != nil {
+		open: func(a *accessProbe) error {
+			if err := second(a.CancelKeyDeletion(a.ctx, &kms.CancelKeyDeletionInput{KeyId: &a.key})); err != nil {
 				return err
 			}
-			return second(d.EnableKey(d.ctx, &kms.EnableKeyInput{KeyId: &d.key}))
+			return second(a.EnableKey(a.ctx, &kms.EnableKeyInput{KeyId: &a.key}))
 		},
 	},
 	{
 		change: "UpdateAlias", key: sharedKeyInput,
-		close: func(d *accessProbe) error {
-			other, err := d.CreateKey(d.ctx, &kms.CreateKeyInput{})
+		close: func(a *accessProbe) error {
+			other, err := a.CreateKey(a.ctx, &kms.CreateKeyInput{})
 			if err != nil {
 				return err
 			}
-			return d.point(other.KeyMetadata.KeyId)
+			return a.point(other.KeyMetadata.KeyId)
 		},
-		open: func(d *accessProbe) error { return d.point(&d.key) },
+		open: func(a *accessProbe) error { return a.point(&a.key) },
 	},
 	{
 		change: "PutKeyPolicy", key: sharedKeyInput,
-		close: func(d *accessProbe) error { return d.put(policy("kms:DescribeKey")) },
-		open:  func(d *accessProbe) error { return d.put(sharedKeyInput.Policy) },
+		close: func(a *accessProbe) error { return a.put(policy("kms:DescribeKey")) },
+		open:  func(a *accessProbe) error { return a.put(sharedKeyInput.Policy) },
 	},
 	{
 		change: "RevokeGrant", startsClosed: true,
-		close: func(d *accessProbe) error {
-			return second(d.RevokeGrant(d.ctx, &kms.RevokeGrantInput{KeyId: &d.key, GrantId: d.grant}))
+		close: func(a *accessProbe) error {
+			return second(a.RevokeGrant(a.ctx, &kms.RevokeGrantInput{KeyId: &a.key, GrantId: a.grant}))
 		},
-		open: func(d *accessProbe) error {
-			out, err := d.CreateGrant(d.ctx, &kms.CreateGrantInput{
-				KeyId: &d.key, GranteePrincipal: new("arn:aws:iam::" + otherAccount + ":root"), Operations: []types.GrantOperation{types.GrantOperationEncrypt},
+		open: func(a *accessProbe) error {
+			out, err := a.CreateGrant(a.ctx, &kms.CreateGrantInput{
+				KeyId: &a.key, GranteePrincipal: new("arn:aws:iam::" + otherAccount + ":root"), Operations: []types.GrantOperation{types.GrantOperationEncrypt},
 			})
 			if err == nil {
-				d.grant = out.GrantId
+				a.grant = out.GrantId
 			}
 			return err
 		},
 	},
 	{
 		change: "DeleteImportedKeyMaterial", key: kms.CreateKeyInput{Policy: sharedKeyInput.Policy, Origin: types.OriginTypeExternal}, startsClosed: true,
-		close: func(d *accessProbe) error {
-			return second(d.DeleteImportedKeyMaterial(d.ctx, &kms.DeleteImportedKeyMaterialInput{KeyId: &d.key}))
+		close: func(a *accessProbe) error {
+			return second(a.DeleteImportedKeyMaterial(a.ctx, &kms.DeleteImportedKeyMaterialInput{KeyId: &a.key}))
 		},
 		open: (*accessProbe).importMaterial,
 	},
@@ -194,68 +194,68 @@ func newAccessProbe(t *testing.T, c *bubbletest.Cluster) *accessProbe {
 
 // toggle revokes and restores access to a new key until ctx is done, probing all endpoints
 // concurrently after each change.
-func (d *accessProbe) toggle(ctx context.Context, l accessChange, pause time.Duration) (times int, err error) {
-	d.ctx = context.WithoutCancel(ctx)
-	created, err := d.CreateKey(d.ctx, &l.key)
+func (a *accessProbe) toggle(ctx context.Context, c accessChange, pause time.Duration) (times int, err error) {
+	a.ctx = context.WithoutCancel(ctx)
+	created, err := a.CreateKey(a.ctx, &c.key)
 	if err != nil {
 		return 0, err
 	}
-	d.key, d.alias = *created.KeyMetadata.KeyId, "alias/"+l.change
-	err = second(d.CreateAlias(d.ctx, &kms.CreateAliasInput{AliasName: &d.alias, TargetKeyId: &d.key}))
-	if err == nil && l.startsClosed {
-		err = l.open(d)
+	a.key, a.alias = *created.KeyMetadata.KeyId, "alias/"+c.change
+	err = second(a.CreateAlias(a.ctx, &kms.CreateAliasInput{AliasName: &a.alias, TargetKeyId: &a.key}))
+	if err == nil && c.startsClosed {
+		err = c.open(a)
 	}
-	name := strings.Replace(*created.KeyMetadata.Arn, "key/"+d.key, d.alias, 1)
+	name := strings.Replace(*created.KeyMetadata.Arn, "key/"+a.key, a.alias, 1)
 	for ; err == nil && ctx.Err() == nil; times++ {
-		if err = l.close(d); err == nil {
-			d.use(name, false)
-			err = l.open(d)
+		if err = c.close(a); err == nil {
+			a.use(name, false)
+			err = c.open(a)
 		}
 		if err == nil {
-			d.use(name, true)
-			err = d.wrong
+			a.use(name, true)
+			err = a.wrong
 		}
 		time.Sleep(pause)
 	}
 	return times, err
 }
 
-func (d *accessProbe) use(name string, open bool) {
+func (a *accessProbe) use(name string, open bool) {
 	var all sync.WaitGroup
-	for i, user := range d.users {
+	for i, user := range a.users {
 		all.Go(func() {
-			_, err := user.Encrypt(d.ctx, &kms.EncryptInput{KeyId: &name, Plaintext: []byte("x")})
+			_, err := user.Encrypt(a.ctx, &kms.EncryptInput{KeyId: &name, Plaintext: []byte("x")})
 			if code := kmstest.Code(err); err != nil && (code == "" || code == "KMSInternalException") {
 				return // the node is unavailable, which is allowed
 			}
 			right := (err == nil) == open
-			d.mu.Lock()
-			defer d.mu.Unlock()
+			a.mu.Lock()
+			defer a.mu.Unlock()
 			switch {
-			case i < len(d.users)/2 && right:
-				d.fresh++
-			case i < len(d.users)/2:
-				d.wrong = fmt.Errorf("%s served a stale response after the change: %v", *user.Options().BaseEndpoint, err)
+			case i < len(a.users)/2 && right:
+				a.fresh++
+			case i < len(a.users)/2:
+				a.wrong = fmt.Errorf("%s served a stale response after the change: %v", *user.Options().BaseEndpoint, err)
 			case !right:
-				d.stale++
+				a.stale++
 			}
 		})
 	}
 	all.Wait()
 }
 
-func (d *accessProbe) point(to *string) error {
-	return second(d.UpdateAlias(d.ctx, &kms.UpdateAliasInput{AliasName: &d.alias, TargetKeyId: to}))
+func (a *accessProbe) point(to *string) error {
+	return second(a.UpdateAlias(a.ctx, &kms.UpdateAliasInput{AliasName: &a.alias, TargetKeyId: to}))
 }
 
-func (d *accessProbe) put(policy *string) error {
-	return second(d.PutKeyPolicy(d.ctx, &kms.PutKeyPolicyInput{KeyId: &d.key, Policy: policy}))
+func (a *accessProbe) put(policy *string) error {
+	return second(a.PutKeyPolicy(a.ctx, &kms.PutKeyPolicyInput{KeyId: &a.key, Policy: policy}))
 }
 
-func (d *accessProbe) importMaterial() error {
-	if d.material == nil { // reuse the import parameters: RSA key generation is slow
-		p, err := d.GetParametersForImport(d.ctx, &kms.GetParametersForImportInput{
-			KeyId: &d.key, WrappingAlgorithm: types.AlgorithmSpecRsaesOaepSha256, WrappingKeySpec: types.WrappingKeySpecRsa2048,
+func (a *accessProbe) importMaterial() error {
+	if a.material == nil { // reuse the import parameters: RSA key generation is slow
+		p, err := a.GetParametersForImport(a.ctx, &kms.GetParametersForImportInput{
+			KeyId: &a.key, WrappingAlgorithm: types.AlgorithmSpecRsaesOaepSha256, WrappingKeySpec: types.WrappingKeySpecRsa2048,
 		})
 		if err != nil {
 			return err
@@ -268,9 +268,9 @@ func (d *accessProbe) importMaterial() error {
 		if err != nil {
 			return err
 		}
-		d.material = &kms.ImportKeyMaterialInput{
-			KeyId: &d.key, ImportToken: p.ImportToken, EncryptedKeyMaterial: wrapped, ExpirationModel: types.ExpirationModelTypeKeyMaterialDoesNotExpire,
+		a.material = &kms.ImportKeyMaterialInput{
+			KeyId: &a.key, ImportToken: p.ImportToken, EncryptedKeyMaterial: wrapped, ExpirationModel: types.ExpirationModelTypeKeyMaterialDoesNotExpire,
 		}
 	}
-	return second(d.ImportKeyMaterial(d.ctx, d.material))
+	return second(a.ImportKeyMaterial(a.ctx, a.material))
 }

@@ -111,7 +111,9 @@ func TestReplicaDecryptsWithMaterialFromBeforeItsCreation(t *testing.T) {
 			continue
 		}
 		operations = append(operations, e.Operation)
-		decryptsAtReplica := func(d history.Entry) bool { return d.Region != e.Region && d.Request.Blob == e.Response.Blob }
+		decryptsAtReplica := func(other history.Entry) bool {
+			return other.Region != e.Region && other.Request.Blob == e.Response.Blob
+		}
 		if e.Operation == "Encrypt" && !slices.ContainsFunc(succeeded, decryptsAtReplica) {
 			t.Errorf("the replica did not decrypt the result of %v", e)
 		}

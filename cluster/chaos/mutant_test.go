@@ -102,11 +102,11 @@ var productMutants = []struct {
 	},
 }, {
 	"an on-demand Region depends on a stopped one", 28, "No node in|explains a delay", [][3]string{{
-		"../gateway/ondemand.go", "resp = g.queryNodes(x, inject.Directive{Authenticate: true}, g.timing.probeTimeout, g.pools()...)",
-		`x.pool = g.pools()[max(slices.IndexFunc(g.pools(), func(p *pool) bool { return p.pick(nil, 0) != nil }), 0)]
-		resp = g.proxy(x.w, x, inject.Directive{Authenticate: true})
+		"../gateway/ondemand.go", "resp = g.queryNodes(e, inject.Directive{Authenticate: true}, g.timing.probeTimeout, g.pools()...)",
+		`e.pool = g.pools()[max(slices.IndexFunc(g.pools(), func(p *pool) bool { return p.pick(nil, 0) != nil }), 0)]
+		resp = g.proxy(e.w, e, inject.Directive{Authenticate: true})
 		if resp.Status == http.StatusOK {
-			clear(x.w.Header())
+			clear(e.w.Header())
 		}`,
 	}},
 }, {

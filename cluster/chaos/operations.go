@@ -13,10 +13,10 @@ func Operations() []string {
 }
 
 // only limits the script to the given operations, unless there are none.
-func (c *Script) only(operations []string) *Script {
+func (script *Script) only(operations []string) *Script {
 	if len(operations) == 0 {
-		return c
+		return script
 	}
-	c.setMix(slices.DeleteFunc(c.mix, func(w weighted) bool { return !slices.Contains(operations, w.op) }))
-	return c
+	script.setMix(slices.DeleteFunc(script.mix, func(w weighted) bool { return !slices.Contains(operations, w.op) }))
+	return script
 }

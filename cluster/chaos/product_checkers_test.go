@@ -10,13 +10,13 @@ import (
 )
 
 // setInitialLag does what `meridian up --lag` does.
-func (w *fixture) setInitialLag() {
-	if w.mode.lag == "" {
+func (fx *fixture) setInitialLag() {
+	if fx.mode.lag == "" {
 		return
 	}
-	profile, err := lagprofile.Preset(w.mode.lag)
-	kmstest.OK(w.t, err)
-	kmstest.OK(w.t, w.server.UpdateReplicationSettings(w.ctx, func(s *replication.Settings) { s.Lag = profile }))
+	profile, err := lagprofile.Preset(fx.mode.lag)
+	kmstest.OK(fx.t, err)
+	kmstest.OK(fx.t, fx.server.UpdateReplicationSettings(fx.ctx, func(s *replication.Settings) { s.Lag = profile }))
 }
 
 // TestProductRecordingsAreAccepted runs one plan of the product search under each combination of a lag

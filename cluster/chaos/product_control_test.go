@@ -256,19 +256,19 @@ func (g generator) expand(text string) string {
 }
 
 // resolve replaces $keyN by the key in slot N, and $ruleN and $faultN by one that is active.
-func (w *fixture) resolve(text string) string {
-	w.mu.Lock()
-	defer w.mu.Unlock()
+func (fx *fixture) resolve(text string) string {
+	fx.mu.Lock()
+	defer fx.mu.Unlock()
 	return placeholder.ReplaceAllStringFunc(text, func(name string) string {
 		kind, n := name[:len(name)-1], int(name[len(name)-1]-'0')
 		if kind == "$key" {
-			if k := w.keys[n]; k != nil {
+			if k := fx.keys[n]; k != nil {
 				return k.ID
 			}
 			return "mrk-00000000000000000000000000000000"
 		}
 		var ids []string
-		for _, f := range w.listed {
+		for _, f := range fx.listed {
 			if kind == "$fault" {
 				ids = append(ids, f.ID)
 			} else if f.Request != nil {
@@ -290,18 +290,18 @@ const (
 
 // api sends a request to the control API and checks what holds for every route. The status is 0 if
 // the request did not end.
-func (w *fixture) api(method, target, body string) (status int, response []byte) {
+func (fx *fixture) api(method, target, body string) (status int, response []byte) {
 	follows := strings.Contains(target, "follow=true")
 	timeout := controlTimeout
 	if follows {
 		timeout = followTime
 	}
-	ctx, cancel := context.WithTimeout(w.ctx, timeout)
+	ctx, cancel := context.WithTimeout(fx.ctx, timeout)
 	defer cancel()
-	r, err := http.NewRequestWithContext(ctx, method, w.url+controlapi.Prefix+target, strings.NewReader(body))
-	kmstest.OK(w.t, err)
+	r, err := http.NewRequestWithContext(ctx, method, fx.url+controlapi.Prefix+target, strings.NewReader(body))
+	kmstest.OK(fx.t, err)
 	r.Header.Set("Content-Type", "application/json")
-	resp, err := w.server.HTTP.Do(r)
+	resp, err := fx.server.HTTP.Do(r)
 	if err == nil {
 		status = resp.StatusCode
 		response, err = io.ReadAll(resp.Body)
@@ -312,72 +312,72 @@ func (w *fixture) api(method, target, body string) (status int, response []byte)
 	switch {
 	case err != nil && follows && ctx.Err() != nil:
 	case err != nil:
-		w.violate(alive, "%s did not end: %v", request, err)
+		fx.violate(alive, "%s did not end: %v", request, err)
 		return 0, nil
-	case w.canary.Seen(response):
-		w.violate(checkers, "the response to %s contains a secret", request)
+	case fx.canary.Seen(response):
+		fx.violate(checkers, "the response to %s contains a secret", request)
 	case status < 300:
 	case json.Unmarshal(response, &failure) != nil || failure.Message == "":
-		w.violate(documented, "%s: status %d without an error message: %q", request, status, response)
+		fx.violate(documented, "%s: status %d without an error message: %q", request, status, response)
 	case !slices.Contains([]int{400, 404, 409, 504}, status):
-		w.violate(documented, "%s: status %d: %s", request, status, failure.Message)
+		fx.violate(documented, "%s: status %d: %s", request, status, failure.Message)
 	}
 	return status, response
 }
 
 // must sends a request that has to succeed, and decodes the response into out unless that is nil.
-func (w *fixture) must(p property, method, target, body string, out any) bool {
-	status, response := w.api(method, target, body)
+func (fx *fixture) must(p property, method, target, body string, out any) bool {
+	status, response := fx.api(method, target, body)
 	if status == 0 || status >= 300 {
-		w.violate(p, "%s %s %s: status %d: %s", method, target, body, status, response)
+		fx.violate(p, "%s %s %s: status %d: %s", method, target, body, status, response)
 		return false
 	}
 	if out != nil {
-		kmstest.OK(w.t, json.Unmarshal(response, out))
+		kmstest.OK(fx.t, json.Unmarshal(response, out))
 	}
 	return true
 }
 
 // control takes a step on the control API. alone means that no other client changes the faults.
-func (w *fixture) control(c *controlRequest, alone bool) {
-	target, body := w.resolve(c.target), w.resolve(c.json)
+func (fx *fixture) control(c *controlRequest, alone bool) {
+	target, body := fx.resolve(c.target), fx.resolve(c.json)
 	if c.direct {
-		w.startDirectly(body)
+		fx.startDirectly(body)
 		return
 	}
-	wait := w.beginWait()
-	status, response := w.api(c.method, target, body)
-	w.logf("%s %s %s: %d %.200s", c.method, target, body, status, response)
-	w.noteFaults(c, status, response)
+	wait := fx.beginWait()
+	status, response := fx.api(c.method, target, body)
+	fx.logf("%s %s %s: %d %.200s", c.method, target, body, status, response)
+	fx.noteFaults(c, status, response)
 	if status == 0 || status >= 300 {
 		return
 	}
-	w.stats.count(c.ID)
+	fx.stats.count(c.ID)
 	if c.Responses[strconv.Itoa(status)] == nil {
-		w.violate(documented, "%v: the OpenAPI document does not list status %d", c, status)
+		fx.violate(documented, "%v: the OpenAPI document does not list status %d", c, status)
 	}
 	if alone {
-		w.checkEffect(c, body, response)
+		fx.checkEffect(c, body, response)
 	}
 	if c.ID == "waitConverged" {
 		var in controlapi.Converge
-		kmstest.OK(w.t, json.Unmarshal([]byte(body), &in))
-		w.checkVisible(wait, in.Key)
+		kmstest.OK(fx.t, json.Unmarshal([]byte(body), &in))
+		fx.checkVisible(wait, in.Key)
 	}
 }
 
 // startDirectly starts the nodes that body names without telling the gateway.
-func (w *fixture) startDirectly(body string) {
+func (fx *fixture) startDirectly(body string) {
 	var in controlapi.Nodes
 	if json.Unmarshal([]byte(body), &in) != nil {
 		return
 	}
 	for _, target := range in.Nodes {
-		names, err := w.server.Client().Resolve(w.ctx, target)
+		names, err := fx.server.Client().Resolve(fx.ctx, target)
 		if err == nil {
-			err = w.server.Start(w.ctx, names...)
+			err = fx.server.Start(fx.ctx, names...)
 		}
-		w.logf("start %s without the gateway: %v", target, err)
+		fx.logf("start %s without the gateway: %v", target, err)
 	}
 }
 

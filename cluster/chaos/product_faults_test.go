@@ -29,9 +29,9 @@ const (
 // faultList is a list of faults that were, or may have been, active.
 type faultList []controlapi.Fault
 
-func (w *fixture) listFaults() faultList {
+func (fx *fixture) listFaults() faultList {
 	var list controlapi.Faults
-	w.must(reported, "GET", "/faults", "", &list)
+	fx.must(reported, "GET", "/faults", "", &list)
 	return list.Faults
 }
 
@@ -89,8 +89,8 @@ func hangs(list []*rules.Rule) bool {
 
 // clientTimeout gives up early on a request that a rule may hold forever, because virtual time costs
 // CPU time.
-func (w *fixture) clientTimeout(account, region, operation string) time.Duration {
-	if hangs(w.listed.rulesFor(account, region, operation)) {
+func (fx *fixture) clientTimeout(account, region, operation string) time.Duration {
+	if hangs(fx.listed.rulesFor(account, region, operation)) {
 		return 2 * time.Second
 	}
 	return kmsTimeout
@@ -98,7 +98,7 @@ func (w *fixture) clientTimeout(account, region, operation string) time.Duration
 
 // noteFaults records the faults that a control request may have injected, because they may be gone
 // again when the round ends. A route that is not named here must not disturb any request.
-func (w *fixture) noteFaults(c *controlRequest, status int, response []byte) {
+func (fx *fixture) noteFaults(c *controlRequest, status int, response []byte) {
 	if status >= 400 && status < 500 {
 		return // a rejected request must change nothing
 	}
@@ -116,7 +116,7 @@ func (w *fixture) noteFaults(c *controlRequest, status int, response []byte) {
 	case "setConsistency":
 		added = faultList{{Rule: fault.Rule{Kind: controlapi.KindConsistency}}}
 	case "stopRegion", "killNodes", "stopNodes", "restartNodes":
-		for _, region := range w.mode.regions {
+		for _, region := range fx.mode.regions {
 			if !strings.Contains(c.target+c.json, region) {
 				continue
 			}
@@ -129,13 +129,13 @@ func (w *fixture) noteFaults(c *controlRequest, status int, response []byte) {
 			added = append(added, f)
 		}
 	}
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.added = append(w.added, added...)
+	fx.mu.Lock()
+	defer fx.mu.Unlock()
+	fx.added = append(fx.added, added...)
 }
 
 // checkEffect checks that the list of faults reflects a successful control request.
-func (w *fixture) checkEffect(c *controlRequest, body string, response []byte) {
+func (fx *fixture) checkEffect(c *controlRequest, body string, response []byte) {
 	var out struct {
 		ID    string
 		Nodes []string
@@ -144,7 +144,7 @@ func (w *fixture) checkEffect(c *controlRequest, body string, response []byte) {
 	if c.ID == "stopRegion" || c.ID == "startRegion" {
 		out.Nodes = []string{strings.Split(c.target, "/")[2]}
 	}
-	list := w.listFaults()
+	list := fx.listFaults()
 	ok := true
 	switch c.ID {
 	case "addRule", "addNetworkFault":
@@ -153,172 +153,172 @@ func (w *fixture) checkEffect(c *controlRequest, body string, response []byte) {
 		ok = !list.hasID(out.ID)
 	case "stopRegion", "killNodes", "stopNodes":
 		ok = !slices.ContainsFunc(out.Nodes, func(name string) bool { return !list.stops(name) })
-		w.checkNoConvergence(list)
+		fx.checkNoConvergence(list)
 	case "startRegion", "startNodes", "restartNodes":
 		ok = !slices.ContainsFunc(out.Nodes, list.stops)
 	}
 	if !ok {
-		w.violate(reported, "%v succeeded, but the faults are %v", c, list)
+		fx.violate(reported, "%v succeeded, but the faults are %v", c, list)
 	}
 }
 
 // checkExchange checks a request's outcome against the faults that may have been active in its round.
-func (w *fixture) checkExchange(x *exchange, possible faultList) {
-	matching := possible.rulesFor(x.account, x.region, x.operation)
-	w.checkDocumented(x, matching)
-	if x.timedOut && !hangs(matching) {
-		w.violate(alive, "no response: %v", x)
+func (fx *fixture) checkExchange(e *exchange, possible faultList) {
+	matching := possible.rulesFor(e.account, e.region, e.operation)
+	fx.checkDocumented(e, matching)
+	if e.timedOut && !hangs(matching) {
+		fx.violate(alive, "no response: %v", e)
 	}
-	if w.round.resets { // a reset interrupts every Region, and clears the request log
+	if fx.round.resets { // a reset interrupts every Region, and clears the request log
 		return
 	}
-	if !x.timedOut && (x.logged == nil || x.logged.Status != x.status || x.logged.Error != x.code) {
-		w.violate(reported, "the request log has %+v for %v", x.logged, x)
+	if !e.timedOut && (e.logged == nil || e.logged.Status != e.status || e.logged.Error != e.code) {
+		fx.violate(reported, "the request log has %+v for %v", e.logged, e)
 	}
 
-	effect := x.injected()
+	effect := e.injected()
 	eventual := possible.has(controlapi.KindConsistency)
-	disturbed := possible.disturbs(x.region) || x.start.Before(w.recovered[x.region])
-	involvesPeer := x.operation == "ReplicateKey" || x.operation == "UpdatePrimaryRegion"
+	disturbed := possible.disturbs(e.region) || e.start.Before(fx.recovered[e.region])
+	involvesPeer := e.operation == "ReplicateKey" || e.operation == "UpdatePrimaryRegion"
 	var problem string
 	switch {
-	case x.stale && effect != rules.StaleRead && x.logged != nil:
+	case e.stale && effect != rules.StaleRead && e.logged != nil:
 		problem = "a stale response that the request log does not mark"
 	case effect == rules.StaleRead && eventual:
 	case effect != "" && !hasEffect(matching, effect):
 		problem = "the effect " + string(effect)
 	case effect != "" && effect != rules.Latency:
-	case x.code == kmsapi.ThrottlingException && !possible.has(controlapi.KindThrottle):
+	case e.code == kmsapi.ThrottlingException && !possible.has(controlapi.KindThrottle):
 		problem = "throttling"
-	case disturbed || (x.timedOut && hangs(matching)):
-	case x.status == 0 || x.status >= 500:
+	case disturbed || (e.timedOut && hangs(matching)):
+	case e.status == 0 || e.status >= 500:
 		problem = "a failure"
-	case x.took > promptly && !hasEffect(matching, rules.Latency) && !involvesPeer:
+	case e.took > promptly && !hasEffect(matching, rules.Latency) && !involvesPeer:
 		problem = "a delay"
 	}
 	if problem != "" {
-		w.violate(isolated, "no fault explains %s: %v; the faults were %v", problem, x, possible)
+		fx.violate(isolated, "no fault explains %s: %v; the faults were %v", problem, e, possible)
 	}
-	if !w.round.changesFaults {
-		w.checkFaultsApply(x)
+	if !fx.round.changesFaults {
+		fx.checkFaultsApply(e)
 	}
 }
 
 // checkFaultsApply checks that a request did not escape a fault that was listed throughout its round.
-func (w *fixture) checkFaultsApply(x *exchange) {
-	if x.ok() && w.listed.hasID("stopped:"+x.region) {
-		w.violate(reported, "%s is listed as stopped, but served %v", x.region, x)
+func (fx *fixture) checkFaultsApply(e *exchange) {
+	if e.ok() && fx.listed.hasID("stopped:"+e.region) {
+		fx.violate(reported, "%s is listed as stopped, but served %v", e.region, e)
 	}
 	decided := false // an older rule has decided the outcome, so newer ones can only delay it
-	for _, r := range w.listed.rulesFor(x.account, x.region, x.operation) {
+	for _, r := range fx.listed.rulesFor(e.account, e.region, e.operation) {
 		always := r.Skip == 0 && r.Count == 0 && r.Probability == 0 && r.Key+r.Caller+r.For == ""
 		switch {
 		case r.Effect == rules.ShortPage:
-			decided = x.injected() == rules.ShortPage
+			decided = e.injected() == rules.ShortPage
 		case !always || r.Effect == rules.StaleRead:
-		case r.Effect == rules.Latency && x.took > 0:
-		case r.Effect == rules.Latency || (x.ok() && !decided):
-			w.violate(reported, "the rule %q did not affect %v", r, x)
+		case r.Effect == rules.Latency && e.took > 0:
+		case r.Effect == rules.Latency || (e.ok() && !decided):
+			fx.violate(reported, "the rule %q did not affect %v", r, e)
 		}
 	}
 }
 
 // checkDocumented checks that AWS documents a response, unless a rule asked for that very error.
-func (w *fixture) checkDocumented(x *exchange, matching []*rules.Rule) {
-	if x.ok() || x.status == 0 {
+func (fx *fixture) checkDocumented(e *exchange, matching []*rules.Rule) {
+	if e.ok() || e.status == 0 {
 		return
 	}
-	if slices.ContainsFunc(matching, func(r *rules.Rule) bool { return r.Error != "" && r.Error == x.code }) {
+	if slices.ContainsFunc(matching, func(r *rules.Rule) bool { return r.Error != "" && r.Error == e.code }) {
 		return
 	}
-	op, _ := kmsapi.Lookup(x.operation)
+	op, _ := kmsapi.Lookup(e.operation)
 	common := []string{
 		kmsapi.AccessDeniedException, kmsapi.KMSInternalException, kmsapi.ThrottlingException, kmsapi.ValidationException,
 	}
 	eventual := []string{kmsapi.NotFoundException, kmsapi.KMSInvalidStateException, kmsapi.DisabledException}
 	switch {
-	case x.code == kmsapi.InvalidCiphertextException:
-		w.violate(documented, "a valid ciphertext was called invalid: %v", x)
-	case !slices.Contains(op.Errors, x.code) && !slices.Contains(common, x.code):
-		w.violate(documented, "AWS does not list this error for the operation: %v", x)
-	case x.code == kmsapi.KMSInternalException && x.status != http.StatusInternalServerError:
-		w.violate(documented, "wrong status: %v", x)
-	case x.stale && (x.status >= 500 || (op.Mutating() && !slices.Contains(eventual, x.code))):
-		w.violate(documented, "eventual consistency does not explain %v", x)
+	case e.code == kmsapi.InvalidCiphertextException:
+		fx.violate(documented, "a valid ciphertext was called invalid: %v", e)
+	case !slices.Contains(op.Errors, e.code) && !slices.Contains(common, e.code):
+		fx.violate(documented, "AWS does not list this error for the operation: %v", e)
+	case e.code == kmsapi.KMSInternalException && e.status != http.StatusInternalServerError:
+		fx.violate(documented, "wrong status: %v", e)
+	case e.stale && (e.status >= 500 || (op.Mutating() && !slices.Contains(eventual, e.code))):
+		fx.violate(documented, "eventual consistency does not explain %v", e)
 	}
 }
 
 // checkReports compares the server's reports with each other, and sends requests that the faults must
 // or must not affect.
-func (w *fixture) checkReports() {
+func (fx *fixture) checkReports() {
 	var status view.Status
-	if !w.must(reported, "GET", "/status", "", &status) {
+	if !fx.must(reported, "GET", "/status", "", &status) {
 		return
 	}
 	var running []string
 	for _, r := range status.Regions {
 		for _, n := range r.Nodes {
-			stopped := w.listed.stops(n.Name)
+			stopped := fx.listed.stops(n.Name)
 			if (n.State == view.Stopped) != stopped || (n.State == view.Running) == stopped {
-				w.violate(reported, "status says that %s is %s, but the faults are %v", n.Name, n.State, w.listed)
+				fx.violate(reported, "status says that %s is %s, but the faults are %v", n.Name, n.State, fx.listed)
 			}
-			if !n.Ready && !w.listed.disturbs(r.Region) && time.Now().After(w.recovered[r.Region]) {
-				w.violate(reported, "status says that %s is not ready, but the faults are %v", n.Name, w.listed)
+			if !n.Ready && !fx.listed.disturbs(r.Region) && time.Now().After(fx.recovered[r.Region]) {
+				fx.violate(reported, "status says that %s is not ready, but the faults are %v", n.Name, fx.listed)
 			}
 		}
-		if !w.listed.disturbs(r.Region) {
+		if !fx.listed.disturbs(r.Region) {
 			running = append(running, r.Region)
 		}
 	}
-	for _, f := range w.listed {
+	for _, f := range fx.listed {
 		inStatus := slices.ContainsFunc(status.Faults, func(r fault.Rule) bool { return r.ID() == f.ID })
 		switch {
 		case f.IsNetwork() && f.Until.IsZero() && !inStatus,
 			f.Kind == controlapi.KindSyncPaused && !slices.Contains(status.SyncPaused, f.A):
-			w.violate(reported, "status omits the fault %q", f.Text)
+			fx.violate(reported, "status omits the fault %q", f.Text)
 		}
 	}
-	w.checkLinks()
+	fx.checkLinks()
 	var probes []func()
 	for _, r := range status.Regions {
 		for _, account := range accounts {
-			probes = append(probes, func() { w.call(account, r.Region, "ListKeys", map[string]any{}) })
+			probes = append(probes, func() { fx.call(account, r.Region, "ListKeys", map[string]any{}) })
 		}
 	}
 	concurrently(probes)
-	w.checkReplicationBlocked(running)
-	if w.listed.has(controlapi.KindConsistency) && len(running) > 0 {
-		w.decryptAfterRotation(running[0])
+	fx.checkReplicationBlocked(running)
+	if fx.listed.has(controlapi.KindConsistency) && len(running) > 0 {
+		fx.decryptAfterRotation(running[0])
 	}
 }
 
 // decryptAfterRotation lets stale reads meet a ciphertext whose key material is newer than its key.
-func (w *fixture) decryptAfterRotation(region string) {
-	k, _ := w.createKey(&kmsRequest{region: region})
+func (fx *fixture) decryptAfterRotation(region string) {
+	k, _ := fx.createKey(&kmsRequest{region: region})
 	if k == nil {
 		return
 	}
 	time.Sleep(2 * time.Second)
 	strong := []string{"X-Meridian-Consistency", "strong"}
-	w.call(k.Account, region, "RotateKeyOnDemand", map[string]any{"KeyId": k.ID}, strong...)
+	fx.call(k.Account, region, "RotateKeyOnDemand", map[string]any{"KeyId": k.ID}, strong...)
 	time.Sleep(10 * time.Millisecond) // a rotation may end after its response
-	x := w.call(k.Account, region, "GenerateDataKey", map[string]any{"KeyId": k.ID, "KeySpec": "AES_256"}, strong...)
+	x := fx.call(k.Account, region, "GenerateDataKey", map[string]any{"KeyId": k.ID, "KeySpec": "AES_256"}, strong...)
 	if !x.ok() {
 		return
 	}
 	for range 4 {
-		w.call(k.Account, region, "Decrypt", map[string]any{"CiphertextBlob": x.text("CiphertextBlob")})
+		fx.call(k.Account, region, "Decrypt", map[string]any{"CiphertextBlob": x.text("CiphertextBlob")})
 	}
 }
 
 // checkLinks checks that every link to a stopped Region is reported as down.
-func (w *fixture) checkLinks() {
+func (fx *fixture) checkLinks() {
 	for deadline := time.Now().Add(recoveryTime); ; time.Sleep(time.Second) {
 		var report controlapi.Replication
-		w.must(reported, "GET", "/replication", "", &report)
+		fx.must(reported, "GET", "/replication", "", &report)
 		wrong := ""
 		for _, l := range report.Links {
-			if l.LinkUp && w.listed.hasID("stopped:"+l.To) {
+			if l.LinkUp && fx.listed.hasID("stopped:"+l.To) {
 				wrong = l.From + " to " + l.To
 			}
 		}
@@ -326,7 +326,7 @@ func (w *fixture) checkLinks() {
 			return
 		}
 		if time.Now().After(deadline) {
-			w.violate(reported, "the link from %s is shown as up, but that Region is stopped", wrong)
+			fx.violate(reported, "the link from %s is shown as up, but that Region is stopped", wrong)
 			return
 		}
 	}
@@ -334,8 +334,8 @@ func (w *fixture) checkLinks() {
 
 // checkReplicationBlocked checks that a new replica does not cross the first partition or pause
 // between running Regions.
-func (w *fixture) checkReplicationBlocked(running []string) {
-	for _, f := range w.listed {
+func (fx *fixture) checkReplicationBlocked(running []string) {
+	for _, f := range fx.listed {
 		from, to := f.A, f.B
 		switch {
 		case f.Kind == controlapi.KindSyncPaused && len(running) > 0:
@@ -346,41 +346,41 @@ func (w *fixture) checkReplicationBlocked(running []string) {
 		if from == to || !slices.Contains(running, from) || !slices.Contains(running, to) {
 			continue
 		}
-		k, _ := w.createKey(&kmsRequest{region: from})
+		k, _ := fx.createKey(&kmsRequest{region: from})
 		if k == nil {
 			return
 		}
-		w.kms(&kmsRequest{operation: "ReplicateKey", region: from, other: to})
+		fx.kms(&kmsRequest{operation: "ReplicateKey", region: from, other: to})
 		time.Sleep(time.Second)
-		if x := w.call(k.Account, to, "DescribeKey", map[string]any{"KeyId": k.ID}); x.ok() {
-			w.violate(reported, "a replica arrived despite the fault %q: %v", f.Text, x)
+		if x := fx.call(k.Account, to, "DescribeKey", map[string]any{"KeyId": k.ID}); x.ok() {
+			fx.violate(reported, "a replica arrived despite the fault %q: %v", f.Text, x)
 		}
 		return
 	}
 }
 
 // endRound checks the round's requests, and reads the faults for the next one.
-func (w *fixture) endRound() {
-	if w.checkAlive() {
-		after := w.listFaults()
-		possible := slices.Concat(w.listed, w.added, after)
-		if w.round.changesFaults { // several routes restore the settings at start
-			possible = append(possible, w.atStart...)
+func (fx *fixture) endRound() {
+	if fx.checkAlive() {
+		after := fx.listFaults()
+		possible := slices.Concat(fx.listed, fx.added, after)
+		if fx.round.changesFaults { // several routes restore the settings at start
+			possible = append(possible, fx.atStart...)
 		}
-		for _, x := range w.exchanges {
-			w.checkExchange(x, possible)
+		for _, x := range fx.exchanges {
+			fx.checkExchange(x, possible)
 		}
-		for _, region := range w.mode.regions {
-			if w.mode.nodes > 1 && possible.disturbs(region) {
-				w.recovered[region] = time.Now().Add(recoveryTime)
+		for _, region := range fx.mode.regions {
+			if fx.mode.nodes > 1 && possible.disturbs(region) {
+				fx.recovered[region] = time.Now().Add(recoveryTime)
 			}
 		}
-		w.listed = after
+		fx.listed = after
 		var log controlapi.Calls
-		w.must(reported, "GET", "/calls?account=999999999999", "", &log)
-		w.lastCall = log.Last
+		fx.must(reported, "GET", "/calls?account=999999999999", "", &log)
+		fx.lastCall = log.Last
 	}
-	w.added = nil
-	w.exchanges = nil
-	kmstest.OK(w.t, w.recorder.Flush())
+	fx.added = nil
+	fx.exchanges = nil
+	kmstest.OK(fx.t, fx.recorder.Flush())
 }

@@ -111,26 +111,26 @@ type exchange struct {
 	logged   *rules.Call // the entry in the server's request log, if any
 }
 
-func (x *exchange) String() string {
-	return fmt.Sprintf("%s by %s in %s: status %d after %v: %.300s", x.operation, x.account, x.region, x.status, x.took, x.body)
+func (e *exchange) String() string {
+	return fmt.Sprintf("%s by %s in %s: status %d after %v: %.300s", e.operation, e.account, e.region, e.status, e.took, e.body)
 }
 
-func (x *exchange) ok() bool { return x.status == http.StatusOK }
+func (e *exchange) ok() bool { return e.status == http.StatusOK }
 
-func (x *exchange) text(path string) string { return endpoint.Text(x.output, path) }
+func (e *exchange) text(path string) string { return endpoint.Text(e.output, path) }
 
 // injected returns the effect of the rule that the server says it applied.
-func (x *exchange) injected() rules.Effect {
-	if x.logged == nil {
+func (e *exchange) injected() rules.Effect {
+	if e.logged == nil {
 		return ""
 	}
-	return rules.Effect(x.logged.Injected)
+	return rules.Effect(e.logged.Injected)
 }
 
 // genuine reports whether the response tells the Region's current state.
-func (x *exchange) genuine() bool {
-	injected := x.injected() != "" && x.injected() != rules.Latency
-	return x.status != 0 && x.status < 500 && x.code != kmsapi.ThrottlingException && !x.stale && !injected
+func (e *exchange) genuine() bool {
+	injected := e.injected() != "" && e.injected() != rules.Latency
+	return e.status != 0 && e.status < 500 && e.code != kmsapi.ThrottlingException && !e.stale && !injected
 }
 
 // kmsTimeout is longer than the gateway's wait for a node plus its timeouts for three nodes.
@@ -138,22 +138,22 @@ const kmsTimeout = 30 * time.Second
 
 // call sends one KMS request through the gateway, without retries. The outcome is checked when the
 // round ends.
-func (w *fixture) call(account, region, operation string, input map[string]any, headers ...string) *exchange {
-	id := fmt.Sprintf("00000000-0000-4000-8000-%012d", w.ticks.Add(1))
+func (fx *fixture) call(account, region, operation string, input map[string]any, headers ...string) *exchange {
+	id := fmt.Sprintf("00000000-0000-4000-8000-%012d", fx.ticks.Add(1))
 	body, err := json.Marshal(input)
-	kmstest.OK(w.t, err)
-	ctx, cancel := context.WithTimeout(w.ctx, w.clientTimeout(account, region, operation))
+	kmstest.OK(fx.t, err)
+	ctx, cancel := context.WithTimeout(fx.ctx, fx.clientTimeout(account, region, operation))
 	defer cancel()
 	headers = append(headers, "Amz-Sdk-Invocation-Id", id)
-	r, err := client.NewSignedRequest(ctx, w.url, region, operation, body, endpoint.DevelopmentKey(account), headers...)
-	kmstest.OK(w.t, err)
+	r, err := client.NewSignedRequest(ctx, fx.url, region, operation, body, endpoint.DevelopmentKey(account), headers...)
+	kmstest.OK(fx.t, err)
 
 	x := &exchange{account: account, region: region, operation: operation, start: time.Now()}
 	record := history.Exchange{
 		Client: id, Account: account, Region: region, Operation: operation,
-		Start: w.recorder.Now(), RequestHeader: r.Header, RequestBody: body, DefaultLevel: w.mode.level,
+		Start: fx.recorder.Now(), RequestHeader: r.Header, RequestBody: body, DefaultLevel: fx.mode.level,
 	}
-	resp, err := w.server.HTTP.Do(r)
+	resp, err := fx.server.HTTP.Do(r)
 	if err == nil {
 		x.body, err = io.ReadAll(resp.Body)
 		resp.Body.Close()
@@ -167,27 +167,27 @@ func (w *fixture) call(account, region, operation string, input map[string]any, 
 	}
 	x.took = time.Since(x.start)
 	x.timedOut = ctx.Err() != nil
-	x.logged = w.findCall(account, id)
-	w.logf("%v", x)
+	x.logged = fx.findCall(account, id)
+	fx.logf("%v", x)
 
 	record.Status = x.status
 	record.ResponseBody = x.body
 	record.Injected = string(x.injected())
-	w.recorder.Observe(record)
-	w.stats.count("KMS requests")
+	fx.recorder.Observe(record)
+	fx.stats.count("KMS requests")
 	if record.Injected != "" {
-		w.stats.count("injected responses")
+		fx.stats.count("injected responses")
 	}
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.exchanges = append(w.exchanges, x)
+	fx.mu.Lock()
+	defer fx.mu.Unlock()
+	fx.exchanges = append(fx.exchanges, x)
 	return x
 }
 
 // findCall returns the request log's entry for an invocation ID, or nil.
-func (w *fixture) findCall(account, id string) *rules.Call {
+func (fx *fixture) findCall(account, id string) *rules.Call {
 	var log controlapi.Calls
-	w.must(reported, "GET", fmt.Sprintf("/calls?account=%s&after=%d", account, w.lastCall), "", &log)
+	fx.must(reported, "GET", fmt.Sprintf("/calls?account=%s&after=%d", account, fx.lastCall), "", &log)
 	for _, c := range log.Calls {
 		if c.InvocationID == id {
 			return &c
@@ -197,81 +197,81 @@ func (w *fixture) findCall(account, id string) *rules.Call {
 }
 
 // requests returns a generator of requests, which calls observe for each one that has ended.
-func (w *fixture) requests(observe func(requestgen.Request, *exchange)) *requestgen.Generator {
+func (fx *fixture) requests(observe func(requestgen.Request, *exchange)) *requestgen.Generator {
 	send := func(_ context.Context, r requestgen.Request) requestgen.Response {
-		x := w.call(r.Account, r.Region, r.Operation, r.Input)
+		x := fx.call(r.Account, r.Region, r.Operation, r.Input)
 		observe(r, x)
 		if !x.ok() {
 			return requestgen.Response{Code: x.code}
 		}
 		return requestgen.Response{OK: true, Output: x.output}
 	}
-	return &requestgen.Generator{Send: send, Accounts: [2]string(accounts), Unpaged: w.unpaged}
+	return &requestgen.Generator{Send: send, Accounts: [2]string(accounts), Unpaged: fx.unpaged}
 }
 
 // kms takes a step on the KMS API, and returns its last request. It returns nil if the step needs a key that does
 // not exist.
-func (w *fixture) kms(req *kmsRequest) (last *exchange) {
+func (fx *fixture) kms(req *kmsRequest) (last *exchange) {
 	if req.operation == "CreateKey" {
-		_, x := w.createKey(req)
+		_, x := fx.createKey(req)
 		return x
 	}
-	k := w.keyFor(req)
+	k := fx.keyFor(req)
 	if k == nil {
 		return nil
 	}
 	if op, _ := kmsapi.Lookup(req.operation); op.Mutating() {
-		w.noteWrite(k, +1)
-		defer w.noteWrite(k, -1)
+		fx.noteWrite(k, +1)
+		defer fx.noteWrite(k, -1)
 	}
-	w.requests(func(r requestgen.Request, x *exchange) {
-		last = x
-		w.learn(k, r.Input, x)
-	}).Do(w.ctx, k.Key, w.prepare(req, k))
+	fx.requests(func(r requestgen.Request, e *exchange) {
+		last = e
+		fx.learn(k, r.Input, e)
+	}).Do(fx.ctx, k.Key, fx.prepare(req, k))
 	return last
 }
 
 // keyFor returns the key in the request's slot, and tries to fill the slot if it is empty.
-func (w *fixture) keyFor(req *kmsRequest) *key {
-	w.mu.Lock()
-	k := w.keys[req.slot]
-	w.mu.Unlock()
+func (fx *fixture) keyFor(req *kmsRequest) *key {
+	fx.mu.Lock()
+	k := fx.keys[req.slot]
+	fx.mu.Unlock()
 	if k != nil {
 		return k
 	}
-	k, _ = w.createKey(req)
+	k, _ = fx.createKey(req)
 	if k != nil && req.operation != "ReplicateKey" && req.slot < keySlots-1 {
-		w.kms(&kmsRequest{operation: "ReplicateKey", slot: req.slot, atPrimary: true, other: req.other})
+		fx.kms(&kmsRequest{operation: "ReplicateKey", slot: req.slot, atPrimary: true, other: req.other})
 	}
 	return k
 }
 
-func (w *fixture) createKey(req *kmsRequest) (k *key, x *exchange) {
+func (fx *fixture) createKey(req *kmsRequest) (k *key, x *exchange) {
 	spec := requestgen.Spec{Account: accounts[req.slot%len(accounts)], MultiRegion: req.slot < keySlots-1}
-	generator := w.requests(func(_ requestgen.Request, sent *exchange) { x = sent })
-	created := generator.Create(w.ctx, spec, requestgen.Step{Region: req.region})
+	generator := fx.requests(func(_ requestgen.Request, sent *exchange) { x = sent })
+	created := generator.Create(fx.ctx, spec, requestgen.Step{Region: req.region})
 	if created == nil {
 		return nil, x
 	}
 	k = &key{Key: created, members: []string{req.region}, plaintexts: map[string]string{}}
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.keys[req.slot] = k
-	w.created = append(w.created, k)
+	fx.mu.Lock()
+	defer fx.mu.Unlock()
+	fx.keys[req.slot] = k
+	fx.created = append(fx.created, k)
 	return k, x
 }
 
 // prepare returns the generator's step for a request.
-func (w *fixture) prepare(req *kmsRequest, k *key) requestgen.Step {
-	w.mu.Lock()
-	defer w.mu.Unlock()
+func (fx *fixture) prepare(req *kmsRequest, k *key) requestgen.Step {
+	fx.mu.Lock()
+	defer fx.mu.Unlock()
 	s := requestgen.Step{
 		Operation: req.operation,
 		Region:    req.region,
 		Other:     req.other,
-		Alias:     fmt.Sprintf("alias/key%d-%d", req.slot, w.resets),
+		Alias:     fmt.Sprintf("alias/key%d-%d", req.slot, fx.resets),
 		Text:      fmt.Sprint("text ", req.seed),
-		Plaintext: w.canary.Secret(),
+		Plaintext: fx.canary.Secret(),
 		Seed:      req.seed,
 	}
 	if req.atPrimary {
@@ -286,35 +286,35 @@ func (w *fixture) prepare(req *kmsRequest, k *key) requestgen.Step {
 	return s
 }
 
-func (w *fixture) noteWrite(k *key, inFlight int) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
+func (fx *fixture) noteWrite(k *key, inFlight int) {
+	fx.mu.Lock()
+	defer fx.mu.Unlock()
 	k.writing += inFlight
-	k.changed = w.ticks.Add(1)
+	k.changed = fx.ticks.Add(1)
 }
 
 // learn updates what the clients know about k, and checks the plaintext that Decrypt returns.
-func (w *fixture) learn(k *key, input map[string]any, x *exchange) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if !x.ok() {
-		if x.timedOut || (x.status >= 500 && x.injected() != rules.Error && x.injected() != rules.Outage) {
+func (fx *fixture) learn(k *key, input map[string]any, e *exchange) {
+	fx.mu.Lock()
+	defer fx.mu.Unlock()
+	if !e.ok() {
+		if e.timedOut || (e.status >= 500 && e.injected() != rules.Error && e.injected() != rules.Outage) {
 			k.uncertainUntil = time.Now().Add(recoveryTime)
 		}
 		return
 	}
-	switch x.operation {
+	switch e.operation {
 	case "ReplicateKey":
 		if region := input["ReplicaRegion"].(string); !slices.Contains(k.members, region) {
 			k.members = append(k.members, region)
 		}
 	case "Encrypt":
-		k.plaintexts[x.text("CiphertextBlob")] = base64.StdEncoding.EncodeToString(input["Plaintext"].([]byte))
+		k.plaintexts[e.text("CiphertextBlob")] = base64.StdEncoding.EncodeToString(input["Plaintext"].([]byte))
 	case "GenerateDataKey":
-		k.plaintexts[x.text("CiphertextBlob")] = x.text("Plaintext")
+		k.plaintexts[e.text("CiphertextBlob")] = e.text("Plaintext")
 	case "Decrypt":
-		if x.text("Plaintext") != k.plaintexts[input["CiphertextBlob"].(string)] {
-			w.violate(documented, "wrong plaintext: %v", x)
+		if e.text("Plaintext") != k.plaintexts[input["CiphertextBlob"].(string)] {
+			fx.violate(documented, "wrong plaintext: %v", e)
 		}
 	}
 }

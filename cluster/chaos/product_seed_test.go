@@ -45,52 +45,52 @@ func (m mode) seededRegions() (primary, replica string) {
 	return m.regions[0], m.regions[len(m.regions)-1]
 }
 
-func (w *fixture) writeSeedFile() string {
-	primary, replica := w.mode.seededRegions()
-	path := filepath.Join(w.t.TempDir(), "keys.yaml")
+func (fx *fixture) writeSeedFile() string {
+	primary, replica := fx.mode.seededRegions()
+	path := filepath.Join(fx.t.TempDir(), "keys.yaml")
 	text := fmt.Sprintf(seedTemplate, seededKeyID, seedAccount, primary, seededAlias, replica)
-	kmstest.OK(w.t, os.WriteFile(path, []byte(text), 0o600))
+	kmstest.OK(fx.t, os.WriteFile(path, []byte(text), 0o600))
 	return path
 }
 
 // seedRunningCluster applies the seed file as `meridian up` does when the cluster already runs.
-func (w *fixture) seedRunningCluster() {
-	keys, err := clusterflags.ReadSeeds(w.writeSeedFile())
-	kmstest.OK(w.t, err)
-	stop := w.useSeededNames(w.server.HTTP)
+func (fx *fixture) seedRunningCluster() {
+	keys, err := clusterflags.ReadSeeds(fx.writeSeedFile())
+	kmstest.OK(fx.t, err)
+	stop := fx.useSeededNames(fx.server.HTTP)
 	defer stop()
 	flags := clusterflags.Flags{Seeds: keys}
-	if err := flags.Finish(w.ctx, w.server.Cluster.Cluster); err != nil {
-		w.violate(seeding, "%v", err)
+	if err := flags.Finish(fx.ctx, fx.server.Cluster.Cluster); err != nil {
+		fx.violate(seeding, "%v", err)
 	}
 }
 
 // useSeededNames runs clients that read the seeded key and try to take its alias, until stop is called.
 // Each then finishes its current request.
-func (w *fixture) useSeededNames(c *http.Client) (stop func()) {
-	if !w.mode.seeded {
+func (fx *fixture) useSeededNames(c *http.Client) (stop func()) {
+	if !fx.mode.seeded {
 		return func() {}
 	}
-	primary, replica := w.mode.seededRegions()
-	mayBeMissing := w.mode.up // the cluster runs before it is seeded
+	primary, replica := fx.mode.seededRegions()
+	mayBeMissing := fx.mode.up // the cluster runs before it is seeded
 	read := func() {
-		status, body := w.callAsSeedAccount(c, primary, "DescribeKey", map[string]string{"KeyId": seededKeyID})
+		status, body := fx.callAsSeedAccount(c, primary, "DescribeKey", map[string]string{"KeyId": seededKeyID})
 		isMissing := strings.Contains(body, kmsapi.NotFoundException)
 		isUnfinished := status == http.StatusOK && !strings.Contains(body, `"KeyState":"Disabled"`)
 		if isUnfinished || (isMissing && !mayBeMissing) {
-			w.violate(seeding, "a client saw the seed file half applied: %s", body)
+			fx.violate(seeding, "a client saw the seed file half applied: %s", body)
 		}
 		if status == http.StatusOK {
-			w.stats.count("seeded keys read")
+			fx.stats.count("seeded keys read")
 		}
 	}
 	takeAlias := func() {
 		input := map[string]string{"AliasName": seededAlias, "TargetKeyId": seededKeyID}
-		if status, _ := w.callAsSeedAccount(c, replica, "CreateAlias", input); status == http.StatusOK {
-			w.violate(seeding, "a client created %s in %s before the seed file did", seededAlias, replica)
+		if status, _ := fx.callAsSeedAccount(c, replica, "CreateAlias", input); status == http.StatusOK {
+			fx.violate(seeding, "a client created %s in %s before the seed file did", seededAlias, replica)
 		}
 	}
-	running, cancel := context.WithCancel(w.ctx)
+	running, cancel := context.WithCancel(fx.ctx)
 	var clients sync.WaitGroup
 	for _, request := range []func(){read, takeAlias} {
 		clients.Go(func() {
@@ -108,14 +108,14 @@ func (w *fixture) useSeededNames(c *http.Client) (stop func()) {
 
 // callAsSeedAccount sends a request that is not part of the history. The status is 0 if the response is
 // missing or stale.
-func (w *fixture) callAsSeedAccount(c *http.Client, region, operation string, input any) (status int, body string) {
-	ctx, cancel := context.WithTimeout(w.ctx, time.Second) // a rule may make the request hang
+func (fx *fixture) callAsSeedAccount(c *http.Client, region, operation string, input any) (status int, body string) {
+	ctx, cancel := context.WithTimeout(fx.ctx, time.Second) // a rule may make the request hang
 	defer cancel()
 	text, err := json.Marshal(input)
-	kmstest.OK(w.t, err)
+	kmstest.OK(fx.t, err)
 	url := fmt.Sprintf("http://%s:%d", operate.DefaultHost, operate.DefaultPort)
 	r, err := client.NewSignedRequest(ctx, url, region, operation, text, endpoint.DevelopmentKey(seedAccount))
-	kmstest.OK(w.t, err)
+	kmstest.OK(fx.t, err)
 	resp, err := c.Do(r)
 	if err != nil {
 		return 0, ""

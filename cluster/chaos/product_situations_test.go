@@ -26,7 +26,7 @@ func productSituations(routes []route) []string {
 }
 
 // countSituations counts the rare situations of the round that has just been played.
-func (w *fixture) countSituations(steps []step) {
+func (fx *fixture) countSituations(steps []step) {
 	atOnce := 0
 	for i, s := range steps {
 		first := i == 0 || steps[i-1].client != s.client
@@ -35,17 +35,17 @@ func (w *fixture) countSituations(steps []step) {
 			atOnce++
 		}
 	}
-	toStopped := func(x *exchange) bool { return w.listed.stops(x.region) }
+	toStopped := func(e *exchange) bool { return fx.listed.stops(e.region) }
 	occurred := map[string]bool{
-		requestInReset:     w.round.resets && len(w.exchanges) > 0,
+		requestInReset:     fx.round.resets && len(fx.exchanges) > 0,
 		collidingRequests:  atOnce > 1,
-		restartWithFaults:  steps[0].action == restart && len(w.listed) > 0,
-		requestWhenStopped: slices.ContainsFunc(w.exchanges, toStopped),
-		staleResponse:      slices.ContainsFunc(w.exchanges, func(x *exchange) bool { return x.stale }),
+		restartWithFaults:  steps[0].action == restart && len(fx.listed) > 0,
+		requestWhenStopped: slices.ContainsFunc(fx.exchanges, toStopped),
+		staleResponse:      slices.ContainsFunc(fx.exchanges, func(e *exchange) bool { return e.stale }),
 	}
 	for name, yes := range occurred {
 		if yes {
-			w.stats.count(name)
+			fx.stats.count(name)
 		}
 	}
 }

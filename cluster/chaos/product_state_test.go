@@ -31,27 +31,27 @@ type waitStart struct {
 	time time.Time
 }
 
-func (w *fixture) beginWait() waitStart { return waitStart{w.ticks.Add(1), time.Now()} }
+func (fx *fixture) beginWait() waitStart { return waitStart{fx.ticks.Add(1), time.Now()} }
 
 // checkVisible checks that every Region shows the writes that preceded a successful wait for
 // convergence. If only is not empty, the wait was for that key.
 //
 // It skips a key that was written after the wait began, because the Regions may rightly disagree
 // about it. The other keys are checked even while clients write.
-func (w *fixture) checkVisible(wait waitStart, only string, headers ...string) {
-	if w.round.resets || w.round.advancesClock { // these change keys without a KMS request
+func (fx *fixture) checkVisible(wait waitStart, only string, headers ...string) {
+	if fx.round.resets || fx.round.advancesClock { // these change keys without a KMS request
 		return
 	}
-	if w.mode.level != "" && headers == nil { // the cluster's level may allow a stale response
+	if fx.mode.level != "" && headers == nil { // the cluster's level may allow a stale response
 		headers = []string{"X-Meridian-Consistency", "strong"}
 	}
-	w.mu.Lock()
-	keys := slices.Clone(w.created)
-	w.mu.Unlock()
+	fx.mu.Lock()
+	keys := slices.Clone(fx.created)
+	fx.mu.Unlock()
 	var checks []func()
 	for _, k := range keys {
 		if only == "" || only == k.ID {
-			checks = append(checks, func() { w.checkKeyVisible(k, wait, headers) })
+			checks = append(checks, func() { fx.checkKeyVisible(k, wait, headers) })
 		}
 	}
 	concurrently(checks)
@@ -59,19 +59,19 @@ func (w *fixture) checkVisible(wait waitStart, only string, headers ...string) {
 
 // checkNoConvergence checks that a wait for convergence fails if a Region has just stopped. That Region
 // may hold writes that its peers do not know of, and they may not have noticed yet that it is gone.
-func (w *fixture) checkNoConvergence(faults faultList) {
-	if !slices.ContainsFunc(w.mode.regions, faults.stops) {
+func (fx *fixture) checkNoConvergence(faults faultList) {
+	if !slices.ContainsFunc(fx.mode.regions, faults.stops) {
 		return
 	}
-	if status, _ := w.api("POST", "/converge", `{"timeout": "10ms"}`); status == http.StatusNoContent {
-		w.violate(converges, "a wait for convergence returned despite the faults %v", faults)
+	if status, _ := fx.api("POST", "/converge", `{"timeout": "10ms"}`); status == http.StatusNoContent {
+		fx.violate(converges, "a wait for convergence returned despite the faults %v", faults)
 	}
 }
 
-func (w *fixture) checkKeyVisible(k *key, wait waitStart, headers []string) {
+func (fx *fixture) checkKeyVisible(k *key, wait waitStart, headers []string) {
 	snapshot := func() (_ key, untouched bool) {
-		w.mu.Lock()
-		defer w.mu.Unlock()
+		fx.mu.Lock()
+		defer fx.mu.Unlock()
 		return *k, k.writing == 0 && k.changed < wait.tick && wait.time.After(k.uncertainUntil)
 	}
 	known, untouched := snapshot()
@@ -82,32 +82,32 @@ func (w *fixture) checkKeyVisible(k *key, wait waitStart, headers []string) {
 	var reads []func()
 	for i, region := range known.members {
 		reads = append(reads, func() {
-			responses[i] = w.call(k.Account, region, "DescribeKey", map[string]any{"KeyId": k.ID}, headers...)
+			responses[i] = fx.call(k.Account, region, "DescribeKey", map[string]any{"KeyId": k.ID}, headers...)
 		})
 	}
 	concurrently(reads)
 	if _, untouched := snapshot(); !untouched {
 		return
 	}
-	w.stats.count("keys read after convergence")
+	fx.stats.count("keys read after convergence")
 	var first *exchange
 	for _, x := range responses {
 		state := x.text("KeyMetadata.KeyState")
 		switch {
 		case !x.genuine() || (known.deletable && x.code == kmsapi.NotFoundException):
 		case !x.ok() || state == "Creating" || state == "Updating":
-			w.violate(converges, "a wait for convergence returned, but the key is not ready (%s): %v", state, x)
+			fx.violate(converges, "a wait for convergence returned, but the key is not ready (%s): %v", state, x)
 		case first == nil:
 			first = x
 		case sharedProperties(x) != sharedProperties(first):
-			w.violate(converges, "a wait for convergence returned, but %s has %s and %s has %s",
+			fx.violate(converges, "a wait for convergence returned, but %s has %s and %s has %s",
 				first.region, sharedProperties(first), x.region, sharedProperties(x))
 		}
 	}
 }
 
 // sharedProperties returns the part of a DescribeKey response that all Regions must agree on.
-func sharedProperties(x *exchange) string {
+func sharedProperties(e *exchange) string {
 	var out struct {
 		KeyMetadata struct {
 			CurrentKeyMaterialID     string
@@ -117,72 +117,72 @@ func sharedProperties(x *exchange) string {
 			}
 		}
 	}
-	_ = json.Unmarshal(x.body, &out) // the body has been decoded before
+	_ = json.Unmarshal(e.body, &out) // the body has been decoded before
 	return fmt.Sprintf("%+v", out.KeyMetadata)
 }
 
 // checkHeal checks that `heal --all` removes every fault, and that the Regions then converge.
-func (w *fixture) checkHeal() {
-	if !w.must(converges, "POST", "/heal", `{"all": true}`, nil) {
+func (fx *fixture) checkHeal() {
+	if !fx.must(converges, "POST", "/heal", `{"all": true}`, nil) {
 		return
 	}
-	if left := w.listFaults(); slices.ContainsFunc(left, func(f controlapi.Fault) bool { return !f.AtStart }) {
-		w.violate(converges, "heal --all left the faults %v", left)
+	if left := fx.listFaults(); slices.ContainsFunc(left, func(f controlapi.Fault) bool { return !f.AtStart }) {
+		fx.violate(converges, "heal --all left the faults %v", left)
 	}
-	if w.listFaults().has(controlapi.KindLag) { // heal restores the setting at start
-		w.must(converges, "DELETE", "/faults/lag", "", nil)
+	if fx.listFaults().has(controlapi.KindLag) { // heal restores the setting at start
+		fx.must(converges, "DELETE", "/faults/lag", "", nil)
 	}
-	w.endRound() // the healed faults excuse no later request
-	wait := w.beginWait()
-	if w.must(converges, "POST", "/converge", `{"timeout": "2m"}`, nil) {
-		w.checkVisible(wait, "", "X-Meridian-Consistency", "strong")
+	fx.endRound() // the healed faults excuse no later request
+	wait := fx.beginWait()
+	if fx.must(converges, "POST", "/converge", `{"timeout": "2m"}`, nil) {
+		fx.checkVisible(wait, "", "X-Meridian-Consistency", "strong")
 	}
 }
 
 // runCheckers runs the checkers of chaos tests on a healed cluster.
-func (w *fixture) runCheckers() {
-	w.recorder.Mark(history.Quiet)
-	w.checkVisible(w.beginWait(), "", "X-Meridian-Consistency", "strong")
-	w.endRound()
-	w.checkHistory()
-	done, cancel := context.WithCancel(w.ctx)
+func (fx *fixture) runCheckers() {
+	fx.recorder.Mark(history.Quiet)
+	fx.checkVisible(fx.beginWait(), "", "X-Meridian-Consistency", "strong")
+	fx.endRound()
+	fx.checkHistory()
+	done, cancel := context.WithCancel(fx.ctx)
 	cancel() // the auditors then make only their final pass
-	w.checkVerdict(chaos.Invariants(done, w.server.Cluster.Cluster))
-	w.checkVerdict(w.canary.Audit(done, w.server.Cluster.Cluster))
-	if v, err := w.server.Client().Verify(w.ctx); err != nil || !v.OK {
-		w.violate(checkers, "replaying the event logs: %v\n%s", err, v.Text())
+	fx.checkVerdict(chaos.Invariants(done, fx.server.Cluster.Cluster))
+	fx.checkVerdict(fx.canary.Audit(done, fx.server.Cluster.Cluster))
+	if v, err := fx.server.Client().Verify(fx.ctx); err != nil || !v.OK {
+		fx.violate(checkers, "replaying the event logs: %v\n%s", err, v.Text())
 	}
 }
 
-func (w *fixture) checkVerdict(v clients.Verdict) {
+func (fx *fixture) checkVerdict(v clients.Verdict) {
 	if !v.OK() {
-		w.violate(checkers, "%v", v)
+		fx.violate(checkers, "%v", v)
 	}
 }
 
 // checkHistory checks all requests of the run, across its resets and restarts.
-func (w *fixture) checkHistory() {
-	recording.NewFaultMarker(faultlog.Open(w.server.Dir, nil), w.recorder).Write()
-	kmstest.OK(w.t, w.recorder.Flush())
-	h, err := history.Read(bytes.NewReader(w.history.Bytes()))
-	kmstest.OK(w.t, err)
+func (fx *fixture) checkHistory() {
+	recording.NewFaultMarker(faultlog.Open(fx.server.Dir, nil), fx.recorder).Write()
+	kmstest.OK(fx.t, fx.recorder.Flush())
+	h, err := history.Read(bytes.NewReader(fx.history.Bytes()))
+	kmstest.OK(fx.t, err)
 	for _, v := range clients.All(h, clients.Options{}) {
-		w.checkVerdict(v)
+		fx.checkVerdict(v)
 	}
 }
 
-func (w *fixture) newHistory() {
-	w.history = new(bytes.Buffer)
+func (fx *fixture) newHistory() {
+	fx.history = new(bytes.Buffer)
 	var err error
-	w.recorder, err = history.NewRecorder(w.history, history.Header{})
-	kmstest.OK(w.t, err)
+	fx.recorder, err = history.NewRecorder(fx.history, history.Header{})
+	kmstest.OK(fx.t, err)
 }
 
 // forgetKeys starts over after a round with a reset.
-func (w *fixture) forgetKeys() {
-	w.keys = [keySlots]*key{}
-	w.created = nil
-	w.resets++
+func (fx *fixture) forgetKeys() {
+	fx.keys = [keySlots]*key{}
+	fx.created = nil
+	fx.resets++
 }
 
 // volatile matches the JSON fields that differ between two new servers: times, identifiers, and
@@ -204,22 +204,22 @@ func withoutVolatile(text []byte) string {
 
 // describeServer returns the response of every route that reads and needs no input, by route. The
 // event and audit logs of a new server depend on timing, so it keeps only their mentions of accounts.
-func (w *fixture) describeServer() map[string]string {
-	w.must(converges, "POST", "/converge", "", nil)
+func (fx *fixture) describeServer() map[string]string {
+	fx.must(converges, "POST", "/converge", "", nil)
 	responses := map[string]string{}
-	for _, rt := range w.routes {
+	for _, rt := range fx.routes {
 		unaffected := rt.ID == "getOpenAPI" || rt.ID == "getFaultHistory" // the history includes the reset
 		if rt.method != "GET" || strings.Contains(rt.path, "{") || unaffected {
 			continue
 		}
-		if rt.ID == "explainRequest" && w.mode.seeded { // it has no filter for the clients of the seeded names
+		if rt.ID == "explainRequest" && fx.mode.seeded { // it has no filter for the clients of the seeded names
 			continue
 		}
 		target := rt.path
-		if rt.ID == "listCalls" && w.mode.seeded { // without the clients of the seeded names
+		if rt.ID == "listCalls" && fx.mode.seeded { // without the clients of the seeded names
 			target += "?account=" + accounts[0]
 		}
-		_, body := w.api(rt.method, target, "")
+		_, body := fx.api(rt.method, target, "")
 		responses[rt.path] = withoutVolatile(body)
 		if rt.ID == "listEvents" || rt.ID == "listAudit" {
 			responses[rt.path] = fmt.Sprint(regexp.MustCompile(strings.Join(accounts, "|")).FindAllString(string(body), 1))
@@ -229,34 +229,34 @@ func (w *fixture) describeServer() map[string]string {
 }
 
 // checkReset checks that a reset makes the server equal to a new one.
-func (w *fixture) checkReset() {
-	if !w.must(resets, "POST", "/reset", "", nil) {
+func (fx *fixture) checkReset() {
+	if !fx.must(resets, "POST", "/reset", "", nil) {
 		return
 	}
-	got := w.describeServer()
+	got := fx.describeServer()
 	for _, path := range slices.Sorted(maps.Keys(got)) {
-		if got[path] != w.whenNew[path] {
-			w.violate(resets, "after a reset, GET %s returns\n%s\nbut a new server returns\n%s", path, got[path], w.whenNew[path])
+		if got[path] != fx.whenNew[path] {
+			fx.violate(resets, "after a reset, GET %s returns\n%s\nbut a new server returns\n%s", path, got[path], fx.whenNew[path])
 		}
 	}
 }
 
 // transcript sends the plan's KMS requests one at a time, and returns the responses without the values
 // that are random by design.
-func (w *fixture) transcript(p plan) (responses []string) {
+func (fx *fixture) transcript(p plan) (responses []string) {
 	// Steps begin at fixed times, so that what depends on Region time is the same in every mode.
 	const interval = time.Second
-	w.unpaged = true // random IDs decide what a page holds
+	fx.unpaged = true // random IDs decide what a page holds
 	begin := time.Now()
 	for i, s := range p.steps {
 		time.Sleep(time.Until(begin.Add(time.Duration(i) * interval)))
-		w.keyFor(s.kms)
-		w.must(converges, "POST", "/converge", "", nil)
+		fx.keyFor(s.kms)
+		fx.must(converges, "POST", "/converge", "", nil)
 		text := ""
-		if x := w.kms(s.kms); x != nil {
+		if x := fx.kms(s.kms); x != nil {
 			text = fmt.Sprint(x.status, " ", withoutVolatile(x.body))
 		}
-		for n, k := range w.created {
+		for n, k := range fx.created {
 			text = strings.ReplaceAll(text, k.ID, fmt.Sprint("KEY", n))
 		}
 		if s.kms.operation == "ListKeys" || s.kms.operation == "ListGrants" { // in the order of the random IDs
@@ -264,8 +264,8 @@ func (w *fixture) transcript(p plan) (responses []string) {
 			text = fmt.Sprint(slices.Sorted(slices.Values(words)))
 		}
 		responses = append(responses, text)
-		w.must(converges, "POST", "/converge", "", nil)
-		w.endRound()
+		fx.must(converges, "POST", "/converge", "", nil)
+		fx.endRound()
 	}
 	return responses
 }

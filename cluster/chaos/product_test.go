@@ -124,21 +124,21 @@ type violation struct {
 // run executes a plan and returns its first violation, or nil.
 func (s *productSearch) run(t *testing.T, p plan) *violation {
 	if !p.compareModes {
-		return s.inFixture(t, p.seed, p.mode, func(w *fixture) { w.play(p) })
+		return s.inFixture(t, p.seed, p.mode, func(fx *fixture) { fx.play(p) })
 	}
 	other := defaultMode()
 	if p.mode.String() == other.String() {
 		other = mode{up: true, persistent: true, nodes: 1, regions: p.mode.regions}
 	}
 	var want []string
-	if found := s.inFixture(t, p.seed, other, func(w *fixture) { want = w.transcript(p) }); found != nil {
+	if found := s.inFixture(t, p.seed, other, func(fx *fixture) { want = fx.transcript(p) }); found != nil {
 		return found
 	}
-	return s.inFixture(t, p.seed, p.mode, func(w *fixture) {
-		for i, got := range w.transcript(p) {
+	return s.inFixture(t, p.seed, p.mode, func(fx *fixture) {
+		for i, got := range fx.transcript(p) {
 			s.stats.count("responses compared across modes")
 			if got != want[i] {
-				w.violate(sameInAll, "step %d gets\n%s\nbut under `%v` it gets\n%s", p.steps[i].number, got, other, want[i])
+				fx.violate(sameInAll, "step %d gets\n%s\nbut under `%v` it gets\n%s", p.steps[i].number, got, other, want[i])
 			}
 		}
 	})
@@ -211,31 +211,31 @@ type roundInfo struct {
 	advancesClock bool
 }
 
-func (w *fixture) start() {
-	o := bubbletest.Options{DataDir: w.dir}
-	if w.mode.up {
-		o.Options = operate.Options{Regions: w.mode.regions, Nodes: w.mode.nodes, Consistency: w.mode.level}
+func (fx *fixture) start() {
+	o := bubbletest.Options{DataDir: fx.dir}
+	if fx.mode.up {
+		o.Options = operate.Options{Regions: fx.mode.regions, Nodes: fx.mode.nodes, Consistency: fx.mode.level}
 		o.StaleReads.Allow = true
-		if w.mode.eventual {
+		if fx.mode.eventual {
 			o.StaleReads.WindowMillis = eventual.DefaultWindow.Milliseconds()
 		}
-		w.server = bubbletest.New(w.t, o)
-		w.setInitialLag()
-		if w.mode.seeded {
-			w.seedRunningCluster()
+		fx.server = bubbletest.New(fx.t, o)
+		fx.setInitialLag()
+		if fx.mode.seeded {
+			fx.seedRunningCluster()
 		}
 	} else {
-		w.serve(o)
+		fx.serve(o)
 	}
-	w.url = "http://" + w.server.File.Addr(w.server.File.Port)
-	w.atStart = w.listFaults()
+	fx.url = "http://" + fx.server.File.Addr(fx.server.File.Port)
+	fx.atStart = fx.listFaults()
 }
 
 // serve runs `meridian serve`. With a seed file, clients use its names from the start of the first node.
-func (w *fixture) serve(o bubbletest.Options) {
-	flags := w.mode.flags()
-	if w.mode.seeded {
-		flags = append(flags, "--seed-file", w.writeSeedFile())
+func (fx *fixture) serve(o bubbletest.Options) {
+	flags := fx.mode.flags()
+	if fx.mode.seeded {
+		flags = append(flags, "--seed-file", fx.writeSeedFile())
 	}
 	var first sync.Once
 	var stop func()
@@ -243,116 +243,116 @@ func (w *fixture) serve(o bubbletest.Options) {
 	o.Change = func(config *node.Config) {
 		first.Do(func() {
 			early.Transport = network.HTTP(config.Machine.Network)
-			stop = w.useSeededNames(&early)
+			stop = fx.useSeededNames(&early)
 		})
 	}
-	w.server = bubbletest.Serve(w.t, o, flags...)
+	fx.server = bubbletest.Serve(fx.t, o, flags...)
 	stop()
 	early.CloseIdleConnections()
 }
 
 // play runs the rounds of p, heals the server and runs the checkers. It stops at a violation.
-func (w *fixture) play(p plan) {
-	if !w.mode.persistent {
-		w.whenNew = w.describeServer()
+func (fx *fixture) play(p plan) {
+	if !fx.mode.persistent {
+		fx.whenNew = fx.describeServer()
 	}
 	for _, steps := range append(p.rounds(), []step{{round: roundsPerPlan + 1, action: checkHeal}}) {
-		w.playRound(steps)
-		if w.violated() {
+		fx.playRound(steps)
+		if fx.violated() {
 			return
 		}
 	}
-	w.runCheckers()
+	fx.runCheckers()
 }
 
-func (w *fixture) playRound(steps []step) {
-	w.round = roundInfo{number: steps[0].round, resets: steps[0].action == checkReset}
+func (fx *fixture) playRound(steps []step) {
+	fx.round = roundInfo{number: steps[0].round, resets: steps[0].action == checkReset}
 	byClient := map[int][]step{}
 	controllers := map[int]bool{} // the clients that may change faults
 	for _, s := range steps {
 		byClient[s.client] = append(byClient[s.client], s)
 		if c := s.control; c != nil && c.method != "GET" && c.ID != "waitConverged" {
 			controllers[s.client] = true
-			w.round.changesFaults = true
-			w.round.resets = w.round.resets || (c.ID == "reset" && !w.mode.persistent)
-			w.round.advancesClock = w.round.advancesClock || c.ID == "advanceClock"
+			fx.round.changesFaults = true
+			fx.round.resets = fx.round.resets || (c.ID == "reset" && !fx.mode.persistent)
+			fx.round.advancesClock = fx.round.advancesClock || c.ID == "advanceClock"
 		}
 	}
-	if w.round.resets {
-		defer w.forgetKeys()
+	if fx.round.resets {
+		defer fx.forgetKeys()
 	}
 	var clients []func()
 	for _, own := range byClient {
 		clients = append(clients, func() {
 			for _, s := range own {
 				time.Sleep(s.delay)
-				w.take(s, len(controllers) == 1 && controllers[s.client])
+				fx.take(s, len(controllers) == 1 && controllers[s.client])
 			}
 		})
 	}
-	w.logf("round %d", w.round.number)
+	fx.logf("round %d", fx.round.number)
 	stopSeedClients := func() {}
-	if w.round.resets {
-		stopSeedClients = w.useSeededNames(w.server.HTTP)
+	if fx.round.resets {
+		stopSeedClients = fx.useSeededNames(fx.server.HTTP)
 	}
 	concurrently(clients)
 	stopSeedClients()
-	w.countSituations(steps)
-	w.endRound()
+	fx.countSituations(steps)
+	fx.endRound()
 }
 
 // take takes one step. alone means that no other client changes the faults in this round.
-func (w *fixture) take(s step, alone bool) {
+func (fx *fixture) take(s step, alone bool) {
 	switch {
-	case w.violated():
+	case fx.violated():
 	case s.kms != nil:
-		w.kms(s.kms)
+		fx.kms(s.kms)
 	case s.control != nil:
-		w.control(s.control, alone)
+		fx.control(s.control, alone)
 	case s.action == checkReports:
-		w.checkReports()
+		fx.checkReports()
 	case s.action == checkHeal:
-		w.checkHeal()
+		fx.checkHeal()
 	case s.action == checkReset:
-		w.checkReset()
+		fx.checkReset()
 	case s.action == restart:
-		if err := w.server.Close(); err != nil {
-			w.violate(alive, "shutdown: %v", err)
+		if err := fx.server.Close(); err != nil {
+			fx.violate(alive, "shutdown: %v", err)
 		}
-		w.start()
+		fx.start()
 	}
 }
 
 // checkAlive reports whether the server still runs.
-func (w *fixture) checkAlive() bool {
-	now, cancel := context.WithCancel(w.ctx)
+func (fx *fixture) checkAlive() bool {
+	now, cancel := context.WithCancel(fx.ctx)
 	cancel()
-	err := w.server.Wait(now)
+	err := fx.server.Wait(now)
 	if err != nil {
-		w.violate(alive, "the server exited: %v", err)
+		fx.violate(alive, "the server exited: %v", err)
 	}
 	return err == nil
 }
 
 // violate records a failed check. Only the first one counts, because it may cause the others.
-func (w *fixture) violate(p property, format string, args ...any) {
-	w.logMu.Lock()
-	defer w.logMu.Unlock()
-	if w.violation == nil {
-		w.violation = &violation{property: p, text: fmt.Sprintf(format, args...), log: w.log}
+func (fx *fixture) violate(p property, format string, args ...any) {
+	fx.logMu.Lock()
+	defer fx.logMu.Unlock()
+	if fx.violation == nil {
+		fx.violation = &violation{property: p, text: fmt.Sprintf(format, args...), log: fx.log}
 	}
 }
 
-func (w *fixture) violated() bool {
-	w.logMu.Lock()
-	defer w.logMu.Unlock()
-	return w.violation != nil
+func (fx *fixture) violated() bool {
+	fx.logMu.Lock()
+	defer fx.logMu.Unlock()
+	return fx.violation != nil
 }
 
-func (w *fixture) logf(format string, args ...any) {
-	w.logMu.Lock()
-	defer w.logMu.Unlock()
-	w.log = append(w.log, time.Now().Format("04:05.000 ")+strings.TrimSpace(fmt.Sprintf(format, args...)))
+func (fx *fixture) logf(format string, args ...any) {
+	fx.logMu.Lock()
+	defer fx.logMu.Unlock()
+	fx.log = append(fx.log, time.Now().Format("04:05.000 ")+strings.TrimSpace(fmt.Sprintf(format, args...)))
 }
 
 // serverT passes the server's log and errors to the fixture, so that a failing run can be repeated while

@@ -231,10 +231,10 @@ func (s *shreddingChecker) verdict(ctx context.Context) clients.Verdict {
 }
 
 // String describes the exposure as a violation.
-func (s exposure) String() string {
+func (e exposure) String() string {
 	return fmt.Sprintf(
 		"at %.3f s, the stored key ring of %s could unwrap material %.8s of key %s, "+
 			"although log record %d has its KeyMaterialDestroyed event",
-		time.Duration(s.at).Seconds(), s.node, s.id, s.key, s.seq,
+		time.Duration(e.at).Seconds(), e.node, e.id, e.key, e.seq,
 	)
 }

@@ -52,16 +52,16 @@ func delayApplies(c *node.Config) { c.Machine.OnWrite = testkit.DelayApplies(c.M
 
 // play runs the trial in a synctest bubble and then checks that replaying each node's event log
 // reproduces its state.
-func (x trial) play(t *testing.T) (report *chaos.Report) {
-	inBubble(t, x.run.Seed, func(t *testing.T) {
-		c := bubbletest.New(t, x.cluster)
-		if x.extraChecker != nil {
-			audit := func(ctx context.Context, _ *operate.Cluster) clients.Verdict { return x.extraChecker(ctx, c) }
-			x.run.Auditors = append(x.run.Auditors, audit)
+func (trial trial) play(t *testing.T) (report *chaos.Report) {
+	inBubble(t, trial.run.Seed, func(t *testing.T) {
+		c := bubbletest.New(t, trial.cluster)
+		if trial.extraChecker != nil {
+			audit := func(ctx context.Context, _ *operate.Cluster) clients.Verdict { return trial.extraChecker(ctx, c) }
+			trial.run.Auditors = append(trial.run.Auditors, audit)
 		}
-		x.run.BeforeHeal = c.EndCrashes
+		trial.run.BeforeHeal = c.EndCrashes
 		var err error
-		report, err = chaos.Run(t.Context(), c.Cluster.Cluster, x.run)
+		report, err = chaos.Run(t.Context(), c.Cluster.Cluster, trial.run)
 		kmstest.OK(t, err)
 		for _, name := range c.File.Nodes() {
 			disk, dir := c.Machines.State(name)
@@ -80,12 +80,12 @@ func (x trial) play(t *testing.T) (report *chaos.Report) {
 const linearizableCalls = "calls checked for linearizability"
 
 // check runs the trial, counts what it did, and returns the first verdict that does not pass.
-func (x trial) check(t *testing.T, stats *counters) *violation {
-	report := x.play(t)
+func (trial trial) check(t *testing.T, stats *counters) *violation {
+	report := trial.play(t)
 	stats.add("virtual seconds", int(time.Duration(report.End).Seconds()))
 	stats.add("calls", report.Calls)
 	stats.add("faults", report.InjectedCount)
-	stats.add("kills", x.cluster.Crasher.Kills)
+	stats.add("kills", trial.cluster.Crasher.Kills)
 	for _, v := range report.Verdicts {
 		if v.Checker == "linearizable" {
 			stats.add(linearizableCalls, v.Checked)

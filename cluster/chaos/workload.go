@@ -257,54 +257,54 @@ func newScript(seed uint64, client int, s Shape, pace time.Duration) *Script {
 	return c
 }
 
-func (c *Script) setMix(mix []weighted) {
-	c.mix, c.total = mix, 0
+func (script *Script) setMix(mix []weighted) {
+	script.mix, script.total = mix, 0
 	for _, w := range mix {
-		c.total += w.weight
+		script.total += w.weight
 	}
 }
 
 // Next returns the client's next request. The sequence does not depend on the results of earlier
 // requests.
-func (c *Script) Next() Step {
-	w := c.pickOperation()
-	regions := c.r.Perm(len(c.shape.Regions))
-	if c.onlyRegion != anyRegion {
-		home := slices.Index(regions, c.onlyRegion%len(regions))
+func (script *Script) Next() Step {
+	w := script.pickOperation()
+	regions := script.r.Perm(len(script.shape.Regions))
+	if script.onlyRegion != anyRegion {
+		home := slices.Index(regions, script.onlyRegion%len(regions))
 		regions[0], regions[home] = regions[home], regions[0]
 	}
-	c.n++
+	script.n++
 	s := Step{
-		Operation: w.op, Class: w.class, Region: c.shape.Regions[regions[0]],
-		Slot: c.r.IntN(slotsOf(w.class)), Pick: c.r.IntN(1 << 16),
-		Text:  fmt.Sprintf("client %d step %d", c.client+1, c.n),
-		Pause: time.Duration(c.r.Float64() * 2 * float64(c.pace)),
+		Operation: w.op, Class: w.class, Region: script.shape.Regions[regions[0]],
+		Slot: script.r.IntN(slotsOf(w.class)), Pick: script.r.IntN(1 << 16),
+		Text:  fmt.Sprintf("client %d step %d", script.client+1, script.n),
+		Pause: time.Duration(script.r.Float64() * 2 * float64(script.pace)),
 	}
-	s.CrossAccount = w.allowsCrossAccount() && c.crossAccountEvery > 0 && s.Pick%c.crossAccountEvery == 0
-	if c.firstKeys {
+	s.CrossAccount = w.allowsCrossAccount() && script.crossAccountEvery > 0 && s.Pick%script.crossAccountEvery == 0
+	if script.firstKeys {
 		s.Slot = 0
 	}
 	if w.class == MovingPrimary && (w.op == "DisableKey" || w.op == "EnableKey") { // spare the Decrypt probes' keys
 		s.Slot = permanentKeys + s.Slot%(movingPrimaryKeys-permanentKeys)
 	}
 	if len(regions) > 1 {
-		s.Other = c.shape.Regions[regions[1]]
+		s.Other = script.shape.Regions[regions[1]]
 	}
-	if alias := c.r.IntN(aliases); w.alias {
+	if alias := script.r.IntN(aliases); w.alias {
 		s.Alias = fmt.Sprintf("alias/chaos-%d", alias+1)
 	}
 	return s
 }
 
-func (c *Script) pickOperation() weighted {
-	n := c.r.IntN(c.total)
-	for _, w := range c.mix {
+func (script *Script) pickOperation() weighted {
+	n := script.r.IntN(script.total)
+	for _, w := range script.mix {
 		n -= w.weight
 		if n < 0 {
 			return w
 		}
 	}
-	return c.mix[0]
+	return script.mix[0]
 }
 
 // slotsOf returns the number of keys in a class: per Region for single-Region keys, and otherwise

@@ -59,7 +59,7 @@ The benchmark creates keys in each cluster, in accounts of its own: 777788880000
   meridian bench --beside flood,rsa --operation Encrypt`,
 		Args: exactly(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			kindName := func(k bench.Workload) string { return k.Name }
+			kindName := func(w bench.Workload) string { return w.Name }
 			kinds, err := selectByName("--operation", o.calls, bench.Workloads(), kindName)
 			if err != nil {
 				return err
@@ -129,19 +129,19 @@ func selectByName[T any](flag string, names []string, all []T, name func(T) stri
 // An entry of --against is a URL, the data directory of another cluster, or baselineName. The baseline is
 // a minimal server that does only the unavoidable work. It is started here, and cleanup stops it.
 func (a *app) benchTargets(
-	ctx context.Context, o *benchFlags,
+	ctx context.Context, f *benchFlags,
 ) (servers []bench.Server, cleanup func() error, err error) {
 	cleanup = func() error { return nil }
 	dir, err := a.requireDataDir()
 	if err != nil {
 		return nil, nil, err
 	}
-	own, err := a.clusterTarget(ctx, dir, o.viaGateway)
+	own, err := a.clusterTarget(ctx, dir, f.viaGateway)
 	if err != nil {
 		return nil, nil, err
 	}
-	if len(o.beside) > 0 {
-		servers, err = withBackgroundLoads(own, o.beside)
+	if len(f.beside) > 0 {
+		servers, err = withBackgroundLoads(own, f.beside)
 		return servers, cleanup, err
 	}
 	// Start the baseline only once, even if --against repeats it, because cleanup stops a single process.
@@ -156,7 +156,7 @@ func (a *app) benchTargets(
 		}
 		return s, err
 	})
-	for _, other := range o.against {
+	for _, other := range f.against {
 		var s bench.Server
 		addr, isURL := strings.CutPrefix(other, "http://")
 		switch {
@@ -166,7 +166,7 @@ func (a *app) benchTargets(
 		case other == baselineName:
 			s, err = startBaseline()
 		default:
-			s, err = a.clusterTarget(ctx, other, o.viaGateway)
+			s, err = a.clusterTarget(ctx, other, f.viaGateway)
 		}
 		if err != nil {
 			return nil, nil, errors.Join(err, cleanup())
@@ -177,23 +177,23 @@ func (a *app) benchTargets(
 }
 
 // runBench benchmarks each kind of request on all servers and prints the results.
-func (a *app) runBench(ctx context.Context, o *benchFlags, kinds []bench.Workload, servers []bench.Server) error {
+func (a *app) runBench(ctx context.Context, f *benchFlags, kinds []bench.Workload, servers []bench.Server) error {
 	var all []bench.Result
 	var text strings.Builder
 	for _, kind := range kinds {
 		a.note("benchmarking %s", kind.Name)
-		r, err := bench.Run(ctx, o.Options, kind, servers)
+		r, err := bench.Run(ctx, f.Options, kind, servers)
 		if err != nil {
 			return err
 		}
 		all = append(all, r)
 		text.WriteString(r.Table())
 	}
-	if o.report != "" {
-		if err := writeReport(o.report, func(w io.Writer) error { return bench.WritePage(w, all) }); err != nil {
+	if f.report != "" {
+		if err := writeReport(f.report, func(w io.Writer) error { return bench.WritePage(w, all) }); err != nil {
 			return err
 		}
-		a.note("wrote the report to %s", o.report)
+		a.note("wrote the report to %s", f.report)
 	}
 	return a.show(all, text.String())
 }

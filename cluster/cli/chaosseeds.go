@@ -26,11 +26,11 @@ const (
 )
 
 // suggestSeeds tells the user of a long run how to bound its memory.
-func (a *app) suggestSeeds(o *chaosFlags) {
-	if o.For <= longRun || a.json {
+func (a *app) suggestSeeds(c *chaosFlags) {
+	if c.For <= longRun || a.json {
 		return
 	}
-	seeds := int(o.For.Round(suggestedRun)/suggestedRun) * max(o.simulation.seeds, 1)
+	seeds := int(c.For.Round(suggestedRun)/suggestedRun) * max(c.simulation.seeds, 1)
 	a.note("a run is held in memory, and checked only at its end; `meridian chaos --for %dm --seeds %d` "+
 		"tests as long on new clusters, and stops at the first failure", int(suggestedRun.Minutes()), seeds)
 }
@@ -76,28 +76,28 @@ type seedSearch struct {
 type seedRunner func(ctx context.Context, o *chaosFlags) (*chaos.Report, *evidence.Files, error)
 
 // searchRealSeeds implements --seeds without --simulate. The summary is printed even if the search is interrupted.
-func (a *app) searchRealSeeds(ctx context.Context, o *chaosFlags, play seedRunner) error {
-	s := &seedSearch{Next: o.Seed, Problems: map[uint64]string{}, Evidence: map[uint64]string{}}
+func (a *app) searchRealSeeds(ctx context.Context, c *chaosFlags, play seedRunner) error {
+	s := &seedSearch{Next: c.Seed, Problems: map[uint64]string{}, Evidence: map[uint64]string{}}
 	s.Tally = chaos.NewTally(buildVersion())
-	flags, began := &o.simulation, time.Now()
+	flags, began := &c.simulation, time.Now()
 	for n := range flags.seeds {
-		o.Seed = s.Next
+		c.Seed = s.Next
 		seedBegan := time.Now()
-		report, kept, err := play(ctx, o)
+		report, kept, err := play(ctx, c)
 		if errors.Is(err, operate.ErrUsage) {
 			return err
 		}
 		if kept != nil {
 			a.printEvidence(kept)
-			s.Evidence[o.Seed] = kept.Recording
+			s.Evidence[c.Seed] = kept.Recording
 		}
 		unfinished := report == nil || (report.Stopped != "" && !report.Violated())
 		if ctx.Err() != nil && unfinished {
 			break
 		}
 		outcome := s.add(report, err)
-		s.AddSeed(o.Seed, report, s.Problems[o.Seed], time.Since(seedBegan))
-		a.note("%d/%d seed %d %s", n+1, flags.seeds, o.Seed, outcome)
+		s.AddSeed(c.Seed, report, s.Problems[c.Seed], time.Since(seedBegan))
+		a.note("%d/%d seed %d %s", n+1, flags.seeds, c.Seed, outcome)
 
 		late := flags.stopAfter > 0 && time.Since(began) >= flags.stopAfter
 		failed := len(s.Problems) > 0 && !flags.keepGoing
@@ -113,12 +113,12 @@ func (a *app) searchRealSeeds(ctx context.Context, o *chaosFlags, play seedRunne
 	if s.Failure != nil {
 		outcome.Recording = s.Evidence[s.Failure.Seed]
 	}
-	err := a.showChaos(s, s.String(), evidence.SummarizeSearch(outcome, o.rerun))
-	err = errors.Join(err, o.writeJUnit(&s.Tally))
+	err := a.showChaos(s, s.String(), evidence.SummarizeSearch(outcome, c.rerun))
+	err = errors.Join(err, c.writeJUnit(&s.Tally))
 	switch {
 	case s.violation != nil:
-		if o.shrink {
-			a.shrinkRun(ctx, *o, s.violation, a.runSeedQuietly)
+		if c.shrink {
+			a.shrinkRun(ctx, *c, s.violation, a.runSeedQuietly)
 		}
 		return errors.Join(err, errReported)
 	case len(s.Problems) > 0:
@@ -130,11 +130,11 @@ func (a *app) searchRealSeeds(ctx context.Context, o *chaosFlags, play seedRunne
 }
 
 // writeJUnit writes the JUnit report, if --junit asks for one.
-func (o *chaosFlags) writeJUnit(t *chaos.Tally) error {
-	if o.junit == "" {
+func (c *chaosFlags) writeJUnit(t *chaos.Tally) error {
+	if c.junit == "" {
 		return nil
 	}
-	return writeReport(o.junit, func(w io.Writer) error { return t.WriteJUnit(w, o.rerun.Line) })
+	return writeReport(c.junit, func(w io.Writer) error { return t.WriteJUnit(w, c.rerun.Line) })
 }
 
 // add counts the next seed, which has a report or else an error, and returns its outcome for the progress line.

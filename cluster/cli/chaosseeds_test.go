@@ -40,10 +40,10 @@ func TestSearchOfRealSeeds(t *testing.T) {
 			ctx, interrupt := context.WithCancel(t.Context())
 			defer interrupt()
 			runs := strings.Fields(tt.runs)
-			play := func(_ context.Context, o *chaosFlags) (*chaos.Report, *evidence.Files, error) {
+			play := func(_ context.Context, c *chaosFlags) (*chaos.Report, *evidence.Files, error) {
 				time.Sleep(time.Minute)
-				report := &chaos.Report{Seed: o.Seed, Faults: []chaos.Applied{{Fault: chaos.Fault{Kind: chaos.Kill}}}}
-				for event := range strings.SplitSeq(runs[o.Seed], ",") {
+				report := &chaos.Report{Seed: c.Seed, Faults: []chaos.Applied{{Fault: chaos.Fault{Kind: chaos.Kill}}}}
+				for event := range strings.SplitSeq(runs[c.Seed], ",") {
 					switch event {
 					case "broken":
 						return nil, nil, errors.New("no cluster")

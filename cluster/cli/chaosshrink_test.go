@@ -53,13 +53,13 @@ func TestShrinkOnRealProcesses(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			var played []string
 			evidenceDir, smallest := t.TempDir(), ""
-			play := func(_ context.Context, o *chaosFlags) (*chaos.Report, *evidence.Files, error) {
+			play := func(_ context.Context, c *chaosFlags) (*chaos.Report, *evidence.Files, error) {
 				time.Sleep(tc.runTime)
-				run := fmt.Sprint(o.tempCluster.Nodes, o.Schedule, o.For)
+				run := fmt.Sprint(c.tempCluster.Nodes, c.Schedule, c.For)
 				if slices.Contains(played, run) {
 					t.Errorf("%s: %s runs twice", name, run)
 				}
-				if o.Tour {
+				if c.Tour {
 					t.Errorf("%s: a rerun has the tour, which has not found the violation", name)
 				}
 				played = append(played, run)
@@ -68,9 +68,9 @@ func TestShrinkOnRealProcesses(t *testing.T) {
 				kept := &evidence.Files{Recording: filepath.Join(dir, "run.jsonl")}
 				kept.Saved = report.Facts{{Name: "recording", Value: kept.Recording}}
 				isAbsent := func(k chaos.Kind) bool {
-					return strings.Count(o.Schedule.String(), string(k)) < tc.rounds
+					return strings.Count(c.Schedule.String(), string(k)) < tc.rounds
 				}
-				if o.tempCluster.Nodes < tc.nodes || slices.ContainsFunc(tc.kinds, isAbsent) {
+				if c.tempCluster.Nodes < tc.nodes || slices.ContainsFunc(tc.kinds, isAbsent) {
 					return &chaos.Report{Verdicts: []clients.Verdict{{Checker: "logs", Violation: "another"}}}, kept, nil
 				}
 				smallest = dir

@@ -23,8 +23,8 @@ var comparisonLabels = map[compare.Verdict]report.Cell{
 
 // comparisonPage builds the HTML report of `meridian compare`. Its verdict is red if and only if
 // the command exits with code 1.
-func comparisonPage(r *compare.Report, known compare.Known, o compareFlags) *report.Page {
-	worse, better := o.changes(r, known)
+func comparisonPage(r *compare.Report, known compare.Known, f compareFlags) *report.Page {
+	worse, better := f.changes(r, known)
 	mismatches := r.Mismatches()
 	p := &report.Page{
 		Title:   "Comparison with AWS KMS",
@@ -39,18 +39,18 @@ func comparisonPage(r *compare.Report, known compare.Known, o compareFlags) *rep
 		},
 	}
 	switch {
-	case len(worse)+len(better) > 0 && !o.update:
+	case len(worse)+len(better) > 0 && !f.update:
 		p.Status = report.Fail
 	case len(mismatches) > 0:
 		p.Status = report.Warn
 	}
-	if o.known != "" {
+	if f.known != "" {
 		p.Summary = fmt.Sprintf("Compared with the known differences in %s: %d worse, %d better. %s",
-			o.known, len(worse), len(better), p.Summary)
+			f.known, len(worse), len(better), p.Summary)
 	}
 	p.Add("Summary", comparisonTotals(r.Counted())...)
 
-	if o.known != "" {
+	if f.known != "" {
 		addResultSection(p, "Worse than known", worse, known)
 		addResultSection(p, "Better than known", better, known)
 	}

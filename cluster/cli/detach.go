@@ -34,16 +34,16 @@ type processFlags struct {
 }
 
 // beginDetached prepares the detached process, before it opens any file or starts another process.
-func (o *processFlags) beginDetached() {
-	syscall.CloseOnExec(o.readyFD) // or an init script's child could keep the pipe open
-	o.inherited = inherit.Descriptors()
+func (p *processFlags) beginDetached() {
+	syscall.CloseOnExec(p.readyFD) // or an init script's child could keep the pipe open
+	p.inherited = inherit.Descriptors()
 }
 
 // register adds the flags to f. Their help calls what the command starts subject.
-func (o *processFlags) register(f *pflag.FlagSet, subject string) {
-	f.BoolVar(&o.detach, "detach", false, "run the "+subject+" in the background and return when it is ready")
-	f.Int32Var(&o.exitWith, "exit-with", 0, "stop when the process with this `PID` ends, even if it is killed")
-	f.IntVar(&o.readyFD, readyFlag, 0, "")
+func (p *processFlags) register(f *pflag.FlagSet, subject string) {
+	f.BoolVar(&p.detach, "detach", false, "run the "+subject+" in the background and return when it is ready")
+	f.Int32Var(&p.exitWith, "exit-with", 0, "stop when the process with this `PID` ends, even if it is killed")
+	f.IntVar(&p.readyFD, readyFlag, 0, "")
 	f.Lookup(readyFlag).Hidden = true
 }
 
@@ -112,16 +112,16 @@ func (a *app) detach(cmd *cobra.Command, dataDir, rootKey string) error {
 // awaitShutdown blocks until ctx is canceled or the server fails. A detached server first reports on
 // readyFD that it is ready. A server also stops if its data directory is deleted or replaced, because no command could
 // stop it after that. One in the foreground does not watch a temporary directory, which no other cluster can take.
-func (o *serveFlags) awaitShutdown(ctx context.Context, c *inprocess.Cluster) error {
-	detached := o.readyFD != 0
-	watches := detached || o.Dir != ""
+func (f *serveFlags) awaitShutdown(ctx context.Context, c *inprocess.Cluster) error {
+	detached := f.readyFD != 0
+	watches := detached || f.Dir != ""
 	if !watches || ctx.Err() != nil {
 		return c.Wait(ctx)
 	}
 	ctx, cancel := process.Supervisor(c.Dir).WatchDir(ctx)
 	defer cancel()
 	if detached {
-		if err := o.reportReady(c.Dir); err != nil {
+		if err := f.reportReady(c.Dir); err != nil {
 			return err
 		}
 	}
@@ -136,7 +136,7 @@ func (o *serveFlags) awaitShutdown(ctx context.Context, c *inprocess.Cluster) er
 
 // reportReady gives up the descriptors that a detached server has from its caller, and lets the command that
 // started it return. The server's output goes to the supervisor's log from then on.
-func (o *processFlags) reportReady(dir layout.Dir) error {
+func (p *processFlags) reportReady(dir layout.Dir) error {
 	err := errors.Join(
 		reopen(os.DevNull, os.O_RDONLY, unix.Stdin),
 		reopen(dir.SupervisorLog(), os.O_CREATE|os.O_APPEND|os.O_WRONLY, unix.Stdout, unix.Stderr),
@@ -144,11 +144,11 @@ func (o *processFlags) reportReady(dir layout.Dir) error {
 	if err != nil {
 		return err
 	}
-	for _, fd := range o.inherited {
+	for _, fd := range p.inherited {
 		syscall.Close(fd)
 	}
 
-	report := os.NewFile(uintptr(o.readyFD), readyFlag)
+	report := os.NewFile(uintptr(p.readyFD), readyFlag)
 	_, err = report.Write([]byte{0})
 	return errors.Join(err, report.Close())
 }

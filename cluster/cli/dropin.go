@@ -46,27 +46,27 @@ var initDir = dropin.InitDir
 
 // applyEmulatorEnv fills the unset flags of `meridian serve` from the environment variables of other
 // emulators, so that Meridian can replace them in an existing setup.
-func (a *app) applyEmulatorEnv(cmd *cobra.Command, o *serveFlags) error {
-	emulator := a.emulatorSettings(o)
-	o.emulator = emulator
+func (a *app) applyEmulatorEnv(cmd *cobra.Command, f *serveFlags) error {
+	emulator := a.emulatorSettings(f)
+	f.emulator = emulator
 	flags := cmd.Flags()
-	if err := a.checkEmulatorEnv(cmd, o); err != nil {
+	if err := a.checkEmulatorEnv(cmd, f); err != nil {
 		return fmt.Errorf("%w: %w", operate.ErrUsage, err)
 	}
 	if !flags.Changed("listen") && !flags.Changed("port") {
-		o.Gateway.ExtraPort = emulator.ExtraPort
+		f.Gateway.ExtraPort = emulator.ExtraPort
 	}
 	// Tell the user when a generic variable such as REGION takes effect: it may be meant for another program.
 	a.noteUnprefixedVariables(emulator, flags)
-	o.DropInAccount = emulator.Account
-	o.DropInHost = emulator.Host
-	o.SeedRegion = emulator.SeedRegion
+	f.DropInAccount = emulator.Account
+	f.DropInHost = emulator.Host
+	f.SeedRegion = emulator.SeedRegion
 
 	// The clients' default Region must be among those that the server starts.
 	needsExtraRegion := emulator.Region != "" && !slices.Contains(operate.DefaultRegions(), emulator.Region)
 	if needsExtraRegion && !flags.Changed("regions") {
-		o.Regions = append(operate.DefaultRegions(), emulator.Region)
-		o.OnDemand = true // as without --regions, other Regions start on first use
+		f.Regions = append(operate.DefaultRegions(), emulator.Region)
+		f.OnDemand = true // as without --regions, other Regions start on first use
 	}
 	if err := setUnsetFlags(flags, emulator); err != nil {
 		return err
@@ -79,9 +79,9 @@ func (a *app) applyEmulatorEnv(cmd *cobra.Command, o *serveFlags) error {
 }
 
 // checkEmulatorEnv rejects an account or a seed file in the environment that the server cannot use.
-func (a *app) checkEmulatorEnv(cmd *cobra.Command, o *serveFlags) error {
+func (a *app) checkEmulatorEnv(cmd *cobra.Command, f *serveFlags) error {
 	var stored string
-	if dir := a.serveDataDir(cmd, o); dir != "" {
+	if dir := a.serveDataDir(cmd, f); dir != "" {
 		if file, err := layout.ReadCluster(layout.Dir(dir)); err == nil { // the start reports a damaged file
 			stored = cmp.Or(file.DropInAccount, sigv4.DevelopmentAccount)
 		}
@@ -93,8 +93,8 @@ func (a *app) checkEmulatorEnv(cmd *cobra.Command, o *serveFlags) error {
 }
 
 // emulatorSettings reads the other emulators' environment variables.
-func (a *app) emulatorSettings(o *serveFlags) dropin.Settings {
-	if o.fullDropIn { // --full-drop-in also adopts the defaults of their container images
+func (a *app) emulatorSettings(f *serveFlags) dropin.Settings {
+	if f.fullDropIn { // --full-drop-in also adopts the defaults of their container images
 		return dropin.FullFromEnvironment(a.env)
 	}
 	return dropin.FromEnvironment(a.env)
@@ -147,63 +147,63 @@ func (a *app) noteUnprefixedVariables(s dropin.Settings, flags *pflag.FlagSet) {
 }
 
 // startDropIn configures the server for --drop-in, and runs the init scripts that precede its start.
-func (a *app) startDropIn(ctx context.Context, o *serveFlags) (*dropin.Stages, error) {
+func (a *app) startDropIn(ctx context.Context, f *serveFlags) (*dropin.Stages, error) {
 	stages := dropin.NewStages(initDir, slog.New(slog.NewTextHandler(a.err, nil)))
 	stages.Output = a.err
 	var stored *layout.Cluster
-	if o.Dir != "" {
-		stored, _ = layout.ReadCluster(layout.Dir(o.Dir)) // the start reports a damaged file
+	if f.Dir != "" {
+		stored, _ = layout.ReadCluster(layout.Dir(f.Dir)) // the start reports a damaged file
 	}
-	if o.Dir != "" && stored == nil {
-		next := o.OnPrepared
-		o.OnPrepared = func(ctx context.Context, c *operate.Cluster) error {
+	if f.Dir != "" && stored == nil {
+		next := f.OnPrepared
+		f.OnPrepared = func(ctx context.Context, c *operate.Cluster) error {
 			if err := datadir.MarkUnfinished(c.Dir); err != nil || next == nil {
 				return err
 			}
 			return next(ctx, c)
 		}
 	}
-	if o.fullDropIn {
+	if f.fullDropIn {
 		ignore, err := a.boolVar(ignoreScriptErrorsVar)
 		if err != nil {
 			return nil, err
 		}
 		// Scripts run at every start, so after the first they may fail at what they have created, such as an alias.
-		isFirstStart := stored == nil || datadir.IsUnfinished(layout.Dir(o.Dir))
+		isFirstStart := stored == nil || datadir.IsUnfinished(layout.Dir(f.Dir))
 		stages.StopOnError = isFirstStart && !ignore
 		stages.DelayHealth = true
 	}
-	if o.Gateway.OtherServices != nil {
+	if f.Gateway.OtherServices != nil {
 		stages.ListForwarded(a.env("SERVICES"))
 	}
-	o.DropIn = new(true)
-	o.Gateway.ExtraRoutes = dropin.Routes(stages, buildVersion(), controlapi.ResetPath)
-	o.Gateway.UnsignedRegion = cmp.Or(o.emulator.Region, operate.DefaultRegions()[0])
+	f.DropIn = new(true)
+	f.Gateway.ExtraRoutes = dropin.Routes(stages, buildVersion(), controlapi.ResetPath)
+	f.Gateway.UnsignedRegion = cmp.Or(f.emulator.Region, operate.DefaultRegions()[0])
 
 	// Nothing listens yet, but without an endpoint a script's requests would go to AWS.
-	endpoint, err := plannedEndpoint(o.Flags, stored)
+	endpoint, err := plannedEndpoint(f.Flags, stored)
 	if err != nil {
 		return nil, err
 	}
-	env := a.initScriptEnv(o, endpoint, o.Gateway.UnsignedRegion)
+	env := a.initScriptEnv(f, endpoint, f.Gateway.UnsignedRegion)
 	stages.Run(ctx, dropin.Boot, env)
 	stages.Run(ctx, dropin.Start, env)
-	return stages, scriptError(stages, o.Dir)
+	return stages, scriptError(stages, f.Dir)
 }
 
 // plannedEndpoint returns the URL of a server with these flags. stored is its existing cluster, or nil. The port is 0
 // if the server has yet to pick one.
-func plannedEndpoint(o clusterflags.Flags, stored *layout.Cluster) (string, error) {
-	if err := o.LoadAddress(); err != nil {
+func plannedEndpoint(flags clusterflags.Flags, stored *layout.Cluster) (string, error) {
+	if err := flags.LoadAddress(); err != nil {
 		return "", err
 	}
-	host, port := operate.DefaultHost, o.Port
-	if o.Listen != nil && *o.Listen != "" && !net.ParseIP(*o.Listen).IsUnspecified() {
-		host = *o.Listen
+	host, port := operate.DefaultHost, flags.Port
+	if flags.Listen != nil && *flags.Listen != "" && !net.ParseIP(*flags.Listen).IsUnspecified() {
+		host = *flags.Listen
 	}
 	if stored != nil {
 		port = cmp.Or(port, stored.Port)
-	} else if !o.AnyPort {
+	} else if !flags.AnyPort {
 		port = cmp.Or(port, operate.DefaultPort)
 	}
 	return "http://" + net.JoinHostPort(host, strconv.Itoa(port)), nil
@@ -225,25 +225,25 @@ func scriptError(stages *dropin.Stages, dir string) error {
 // serveDropIn prints the endpoint of a started --drop-in server and blocks until shutdown. Like
 // LocalStack, it runs the user's init scripts: those of the ready stage before it prints "Ready.", and
 // those of the shutdown stage at the end.
-func (a *app) serveDropIn(ctx context.Context, c *inprocess.Cluster, o *serveFlags, stages *dropin.Stages) error {
+func (a *app) serveDropIn(ctx context.Context, c *inprocess.Cluster, f *serveFlags, stages *dropin.Stages) error {
 	config := c.Client().File
 	endpoint := "http://" + config.Addr(config.Port)
-	// o.emulator holds the settings from LocalStack's and local-kms's environment variables. Its Region becomes
+	// f.emulator holds the settings from LocalStack's and local-kms's environment variables. Its Region becomes
 	// the default of the user and the scripts if the cluster has it. Its account applies only to a new cluster.
 	region := config.Regions[0].Name
-	if slices.Contains(config.Names(), o.emulator.Region) {
-		region = o.emulator.Region
+	if slices.Contains(config.Names(), f.emulator.Region) {
+		region = f.emulator.Region
 	}
 	stored := cmp.Or(config.DropInAccount, sigv4.DevelopmentAccount)
-	if account := o.emulator.Account; account != "" && account != stored {
+	if account := f.emulator.Account; account != "" && account != stored {
 		a.note("ignoring the account %s from the environment: the data directory was created with another one", account)
 	}
 	if err := a.printDropInEndpoint(c, endpoint, region); err != nil {
 		return err
 	}
-	env := a.initScriptEnv(o, endpoint, region)
+	env := a.initScriptEnv(f, endpoint, region)
 	stages.Run(ctx, dropin.Ready, env)
-	if err := scriptError(stages, o.Dir); err != nil {
+	if err := scriptError(stages, f.Dir); err != nil {
 		return err
 	}
 	if ctx.Err() == nil {
@@ -259,7 +259,7 @@ func (a *app) serveDropIn(ctx context.Context, c *inprocess.Cluster, o *serveFla
 		}
 		a.note("Ready.")
 	}
-	err := o.awaitShutdown(ctx, c) // first reports readiness to the parent process of --detach
+	err := f.awaitShutdown(ctx, c) // first reports readiness to the parent process of --detach
 	shutdownCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), shutdownHookTimeout)
 	defer cancel()
 	stages.Run(shutdownCtx, dropin.Shutdown, env)
@@ -300,14 +300,14 @@ func (a *app) imageEndpoint() string {
 }
 
 // initScriptEnv returns the variables that point the AWS clients in init scripts at the cluster.
-func (a *app) initScriptEnv(o *serveFlags, endpoint, region string) [][2]string {
+func (a *app) initScriptEnv(f *serveFlags, endpoint, region string) [][2]string {
 	env := append(view.Env(endpoint, region, ""), [2]string{"AWS_ENDPOINT_URL", endpoint})
 	env = append(env, awsenv.ForShell(endpoint, a.env).Export...)
-	if o.fullDropIn {
+	if f.fullDropIn {
 		// Scripts for LocalStack choose their Region with AWS_DEFAULT_REGION or `aws configure`, which
 		// these variables would override.
 		env = slices.DeleteFunc(env, func(v [2]string) bool {
-			return v[0] == "AWS_REGION" || (v[0] == "AWS_DEFAULT_REGION" && o.emulator.Region == "")
+			return v[0] == "AWS_REGION" || (v[0] == "AWS_DEFAULT_REGION" && f.emulator.Region == "")
 		})
 	}
 	if key := a.env("AWS_ACCESS_KEY_ID"); arn.ValidAccount(key) { // selects an account; other keys might be real ones
@@ -318,8 +318,8 @@ func (a *app) initScriptEnv(o *serveFlags, endpoint, region string) [][2]string 
 
 // checkDropInHealth returns an error unless the LocalStack-compatible server at the listen address
 // has run its init scripts. It is the container image's health check.
-func checkDropInHealth(ctx context.Context, o *clusterflags.Flags) error {
-	endpoint, err := plannedEndpoint(*o, nil)
+func checkDropInHealth(ctx context.Context, flags *clusterflags.Flags) error {
+	endpoint, err := plannedEndpoint(*flags, nil)
 	if err != nil {
 		return err
 	}

@@ -38,26 +38,26 @@ func drawEvents(ctx context.Context, c *client.Client, key string) string {
 }
 
 // writeEvidenceReport writes the report with the events, to the named file or else beside the recording.
-func writeEvidenceReport(e *evidence.Files, name string, write func(io.Writer) error) error {
+func writeEvidenceReport(f *evidence.Files, name string, write func(io.Writer) error) error {
 	var err error
 	if name != "" {
-		err = writeReport(name, e.AddTo(write))
+		err = writeReport(name, f.AddTo(write))
 	} else {
-		name = e.Recording + evidence.ReportSuffix
-		err = writeReportOf(e.Recording, name, e.AddTo(write))
+		name = f.Recording + evidence.ReportSuffix
+		err = writeReportOf(f.Recording, name, f.AddTo(write))
 	}
 	if err == nil {
-		e.Saved = append(e.Saved, report.Fact{Name: "report", Value: name})
+		f.Saved = append(f.Saved, report.Fact{Name: "report", Value: name})
 	}
 	return err
 }
 
 // printEvidence names the files that were kept.
-func (a *app) printEvidence(e *evidence.Files) {
-	for _, problem := range e.Problems {
+func (a *app) printEvidence(f *evidence.Files) {
+	for _, problem := range f.Problems {
 		a.note("%v", problem)
 	}
-	for _, file := range e.Saved {
+	for _, file := range f.Saved {
 		a.note("%s: %s", file.Name, file.Value)
 	}
 }

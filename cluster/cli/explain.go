@@ -111,8 +111,8 @@ func (a *app) explainServed(cmd *cobra.Command, args []string, region string) er
 	return nil
 }
 
-func (a *app) explainedText(x controlapi.ExplainedRequest) string {
-	c := x.Request
+func (a *app) explainedText(r controlapi.ExplainedRequest) string {
+	c := r.Request
 	text := escape.Sprintf("%s in %s at %s, request ID %s: %s\n",
 		c.Operation, c.Region, c.Time.Format(time.TimeOnly), c.RequestID, callResult(c))
 	if c.Message != "" {
@@ -123,19 +123,19 @@ func (a *app) explainedText(x controlapi.ExplainedRequest) string {
 	} else if c.Injected != "" {
 		text += escape.Sprintf("fault: %s\n", c.Injected)
 	}
-	if x.ExplainResponse != nil {
-		decision := *x.ExplainResponse
+	if r.ExplainResponse != nil {
+		decision := *r.ExplainResponse
 		decision.Message = "" // that of the response is above
 		text += view.Reasons(decision)
 	}
-	if x.Caveat != "" {
-		text += escape.Sprintf("note:  %s\n", x.Caveat)
+	if r.Caveat != "" {
+		text += escape.Sprintf("note:  %s\n", r.Caveat)
 	}
-	if x.Cause != "" {
-		text += escape.Sprintf("cause: %s\n", x.Cause)
+	if r.Cause != "" {
+		text += escape.Sprintf("cause: %s\n", r.Cause)
 	}
-	if x.Next != "" {
-		text += escape.Sprintf("next:  %s\n", a.expandCommands(x.Next))
+	if r.Next != "" {
+		text += escape.Sprintf("next:  %s\n", a.expandCommands(r.Next))
 	}
 	return text
 }
@@ -153,8 +153,8 @@ type explainFlags struct {
 // runExplain asks a Region whether it would authorize a request, and prints the reasons for the decision.
 // It fails if the request would be denied. Without --region, it asks the Region in the key's ARN, or else
 // the cluster's first Region.
-func (a *app) runExplain(ctx context.Context, o *explainFlags) error {
-	q, err := a.explainQuery(ctx, o)
+func (a *app) runExplain(ctx context.Context, f *explainFlags) error {
+	q, err := a.explainQuery(ctx, f)
 	if err != nil {
 		return err
 	}
@@ -162,7 +162,7 @@ func (a *app) runExplain(ctx context.Context, o *explainFlags) error {
 	if err != nil {
 		return err
 	}
-	region := o.region
+	region := f.region
 	if region == "" {
 		summary, err := inspector.Summary(ctx)
 		if err != nil {
@@ -186,34 +186,34 @@ func (a *app) runExplain(ctx context.Context, o *explainFlags) error {
 	return nil
 }
 
-// explainQuery returns o.query with the policy, the point in history and the context that the flags give.
-func (a *app) explainQuery(ctx context.Context, o *explainFlags) (adminapi.AuthQuery, error) {
-	q := o.query
-	if o.policyFile != "" {
-		text, err := textfile.ReadFile(os.Open, o.policyFile, policy.MaxIAMBytes)
+// explainQuery returns f.query with the policy, the point in history and the context that the flags give.
+func (a *app) explainQuery(ctx context.Context, f *explainFlags) (adminapi.AuthQuery, error) {
+	q := f.query
+	if f.policyFile != "" {
+		text, err := textfile.ReadFile(os.Open, f.policyFile, policy.MaxIAMBytes)
 		if err != nil {
 			return q, err
 		}
 		q.Policy, err = textfile.Decode(text)
 		if err != nil {
-			return q, fmt.Errorf("%s: %w", o.policyFile, err)
+			return q, fmt.Errorf("%s: %w", f.policyFile, err)
 		}
 		if q.Policy == "" { // which would select the key's stored policy
-			return q, fmt.Errorf("%s is empty: --policy needs a key policy in JSON", o.policyFile)
+			return q, fmt.Errorf("%s is empty: --policy needs a key policy in JSON", f.policyFile)
 		}
 	}
-	if o.asOf != "" {
-		at, err := a.parsePoint(ctx, o.asOf)
+	if f.asOf != "" {
+		at, err := a.parsePoint(ctx, f.asOf)
 		if err != nil {
 			return q, err
 		}
 		q.Seq, q.AtMillis = at.Seq, at.AtMillis
 	}
 	q.Context = map[string]string{}
-	if o.viaService != "" {
-		q.Context["kms:ViaService"] = o.viaService
+	if f.viaService != "" {
+		q.Context["kms:ViaService"] = f.viaService
 	}
-	for _, pair := range o.context {
+	for _, pair := range f.context {
 		name, value, ok := strings.Cut(pair, "=")
 		if !ok || name == "" {
 			return q, fmt.Errorf("%w: --context %.80q is not NAME=VALUE", operate.ErrUsage, pair)

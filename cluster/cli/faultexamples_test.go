@@ -140,14 +140,14 @@ type observedBackend struct {
 	act   []string
 }
 
-func (w *observedBackend) Fault(ctx context.Context, f world.Fault) error {
-	w.fault = f
-	return w.Backend.Fault(ctx, f)
+func (b *observedBackend) Fault(ctx context.Context, f world.Fault) error {
+	b.fault = f
+	return b.Backend.Fault(ctx, f)
 }
 
-func (w *observedBackend) Act(ctx context.Context, act world.Act, targets ...string) error {
-	w.act = append([]string{string(act)}, targets...)
-	return w.Backend.Act(ctx, act, targets...)
+func (b *observedBackend) Act(ctx context.Context, act world.Act, targets ...string) error {
+	b.act = append([]string{string(act)}, targets...)
+	return b.Backend.Act(ctx, act, targets...)
 }
 
 func checkInScenario(t *testing.T, example string, cmd *cobra.Command) {

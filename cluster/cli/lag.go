@@ -71,30 +71,30 @@ type lagFlags struct {
 	timeout time.Duration
 }
 
-func (o lagFlags) validate() error {
+func (f lagFlags) validate() error {
 	switch {
-	case o.key != "" && o.allKeys:
+	case f.key != "" && f.allKeys:
 		return fmt.Errorf("%w: --key and --keys cannot be used together", operate.ErrUsage)
-	case o.wait && o.allKeys:
+	case f.wait && f.allKeys:
 		return fmt.Errorf("%w: --wait-converged cannot be used with --keys: omit --keys to wait for all keys, "+
 			"or use --key for one", operate.ErrUsage)
-	case o.key != "":
-		return controlapi.CheckKeyName(o.key)
+	case f.key != "":
+		return controlapi.CheckKeyName(f.key)
 	}
 	return nil
 }
 
 // runLag prints the replication lag, after waiting for convergence if that was requested. If the wait
 // times out, it still prints the remaining lag.
-func (a *app) runLag(ctx context.Context, o lagFlags) error {
+func (a *app) runLag(ctx context.Context, f lagFlags) error {
 	api, err := a.controlPlane(ctx)
 	if err != nil {
 		return err
 	}
 	account := a.env("MERIDIAN_ACCOUNT")
 	var waitErr error
-	if o.wait {
-		waitErr = awaitConverged(ctx, api, controlapi.Converge{Key: o.key, Account: account}, o.timeout)
+	if f.wait {
+		waitErr = awaitConverged(ctx, api, controlapi.Converge{Key: f.key, Account: account}, f.timeout)
 		if waitErr != nil && !isTimeout(waitErr) {
 			return waitErr
 		}
@@ -102,8 +102,8 @@ func (a *app) runLag(ctx context.Context, o lagFlags) error {
 			return a.show(nil, "converged\n")
 		}
 	}
-	if o.key != "" || o.allKeys {
-		err = a.showKeyLag(ctx, api, url.Values{"key": {o.key}, "account": {account}}, o.limit)
+	if f.key != "" || f.allKeys {
+		err = a.showKeyLag(ctx, api, url.Values{"key": {f.key}, "account": {account}}, f.limit)
 	} else {
 		err = a.showLag(ctx, api)
 	}

@@ -37,39 +37,39 @@ type programServerFlags struct {
 // programServerFlagNames lists the flags of programServerFlags.
 var programServerFlagNames = []string{"forward-to", "enforce-keys", "identity"}
 
-func (o *programServerFlags) register(cmd *cobra.Command) {
+func (p *programServerFlags) register(cmd *cobra.Command) {
 	f := cmd.Flags()
-	f.StringVar(&o.forwardTo, "forward-to", "",
+	f.StringVar(&p.forwardTo, "forward-to", "",
 		"URL of a moto server for other AWS services; for runs on a new server it must be empty, and is left empty")
-	f.BoolVar(&o.enforceKeys, "enforce-keys", false,
+	f.BoolVar(&p.enforceKeys, "enforce-keys", false,
 		"with --forward-to, make S3, Secrets Manager, SSM and log groups obey their KMS keys")
-	f.StringVar(&o.identityFile, "identity", "", "YAML file of the accounts, users, roles and policies of each run")
+	f.StringVar(&p.identityFile, "identity", "", "YAML file of the accounts, users, roles and policies of each run")
 }
 
 // load checks the flags, and reads the identity file.
-func (o *programServerFlags) load(a *app) error {
-	if o.enforceKeys && o.forwardTo == "" {
+func (p *programServerFlags) load(a *app) error {
+	if p.enforceKeys && p.forwardTo == "" {
 		return errors.New("--enforce-keys requires --forward-to")
 	}
-	if o.forwardTo != "" {
-		if _, err := stack.NewProxy(o.forwardTo, nil, slog.New(slog.DiscardHandler)); err != nil {
+	if p.forwardTo != "" {
+		if _, err := stack.NewProxy(p.forwardTo, nil, slog.New(slog.DiscardHandler)); err != nil {
 			return fmt.Errorf("invalid --forward-to: %w", err)
 		}
 	}
-	if o.identityFile == "" {
+	if p.identityFile == "" {
 		return nil
 	}
-	directory, text, err := a.parseIdentity(o.identityFile)
+	directory, text, err := a.parseIdentity(p.identityFile)
 	if err != nil {
 		return fmt.Errorf("--identity: %w", err)
 	}
-	o.identity = &operate.Identity{Path: o.identityFile, Text: text}
+	p.identity = &operate.Identity{Path: p.identityFile, Text: text}
 	const firstRelease = false // of the cluster, which would keep its development keys
 	if directory.Development(firstRelease) {
 		return nil
 	}
-	disabled := fmt.Sprintf("%s disables the access key %s", o.identityFile, view.DevAccessKey)
-	if o.forwardTo != "" {
+	disabled := fmt.Sprintf("%s disables the access key %s", p.identityFile, view.DevAccessKey)
+	if p.forwardTo != "" {
 		return fmt.Errorf("%s, which --forward-to requires: add `developmentKeys: true` to the file", disabled)
 	}
 	a.note("%s, so the command must set credentials of its own; `developmentKeys: true` allows both", disabled)
@@ -83,7 +83,7 @@ func directClient() *http.Client {
 
 // configureServer returns the function that applies the flags to each run's single-process server. It ignores
 // the variables that serve reads, so that only an explicit flag deletes data.
-func (o *programServerFlags) configureServer(
+func (p *programServerFlags) configureServer(
 	reset func(context.Context) error,
 ) func(context.Context, *inprocess.ServeConfig) error {
 	quiet := &app{err: io.Discard, env: func(string) string { return "" }}
@@ -91,18 +91,18 @@ func (o *programServerFlags) configureServer(
 		if err := reset(ctx); err != nil {
 			return err
 		}
-		if o.forwardTo != "" {
-			f := &forwarding{url: o.forwardTo, enforce: o.enforceKeys}
+		if p.forwardTo != "" {
+			f := &forwarding{url: p.forwardTo, enforce: p.enforceKeys}
 			if err := f.attach(quiet, server, false); err != nil { // starts no process, so f needs no close
 				return err
 			}
 		}
-		if o.identity == nil {
+		if p.identity == nil {
 			return nil
 		}
 		mirrorIAM := server.OnPrepared // adds to the identity file, so it comes second
 		server.OnPrepared = func(ctx context.Context, c *operate.Cluster) error {
-			_, err := c.ReloadIdentity(ctx, o.identity)
+			_, err := c.ReloadIdentity(ctx, p.identity)
 			if err != nil || mirrorIAM == nil {
 				return err
 			}
@@ -113,9 +113,9 @@ func (o *programServerFlags) configureServer(
 }
 
 // clusterEnv returns the environment for the processes of a temporary cluster.
-func (o *programServerFlags) clusterEnv() []string {
+func (p *programServerFlags) clusterEnv() []string {
 	return append(os.Environ(),
-		gatewayForwardVar+"="+o.forwardTo, stack.EnforceEnvVar+"="+strconv.FormatBool(o.enforceKeys))
+		gatewayForwardVar+"="+p.forwardTo, stack.EnforceEnvVar+"="+strconv.FormatBool(p.enforceKeys))
 }
 
 // gatewayForwarding returns the handler for other AWS services in the gateway process of c. It is nil unless
@@ -135,7 +135,7 @@ func (a *app) gatewayForwarding(ctx context.Context, c *operate.Cluster) (http.H
 // forwardBeside provides other AWS services beside a running cluster, whose gateway cannot be changed. It returns
 // the endpoint of a local proxy that sends KMS and STS requests to the gateway, and others to the emulator at
 // --forward-to. The endpoint is empty if the gateway forwards them already. The caller must call stop.
-func (o *programServerFlags) forwardBeside(
+func (p *programServerFlags) forwardBeside(
 	ctx context.Context, a *app, c *operate.Cluster,
 ) (endpoint string, stop func(), err error) {
 	gateway := &url.URL{Scheme: "http", Host: c.File.Addr(c.File.Port)}
@@ -147,10 +147,10 @@ func (o *programServerFlags) forwardBeside(
 		a.note("the cluster already forwards other AWS services, so --forward-to has no effect")
 		return "", func() {}, nil
 	}
-	if _, err := servesS3(ctx, o.forwardTo); err != nil {
+	if _, err := servesS3(ctx, p.forwardTo); err != nil {
 		return "", nil, fmt.Errorf("cannot reach the emulator at --forward-to; check that it is running: %w", err)
 	}
-	backend, err := url.Parse(o.forwardTo)
+	backend, err := url.Parse(p.forwardTo)
 	if err != nil {
 		return "", nil, err
 	}

@@ -107,17 +107,17 @@ func convergeRecording(ctx context.Context, c *client.Client, timeout time.Durat
 
 // printRecording prints the status of a request recording, prefixed with label. If err is not nil,
 // it returns err instead.
-func (a *app) printRecording(r recorder.Status, label string, err error) error {
+func (a *app) printRecording(s recorder.Status, label string, err error) error {
 	if err != nil {
 		return err
 	}
 	suffix := ""
 	switch {
-	case r.Error != "":
-		suffix = ": " + r.Error
-	case r.Full:
+	case s.Error != "":
+		suffix = ": " + s.Error
+	case s.Full:
 		suffix = ", full"
 	}
-	calls := view.Count(int(r.Calls), "call")
-	return a.show(r, escape.Sprintf("%s %s: %s, %d bytes%s\n", label, r.File, calls, r.Bytes, suffix))
+	calls := view.Count(int(s.Calls), "call")
+	return a.show(s, escape.Sprintf("%s %s: %s, %d bytes%s\n", label, s.File, calls, s.Bytes, suffix))
 }

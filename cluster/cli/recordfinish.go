@@ -63,7 +63,7 @@ recording is incomplete, a checker timed out, or nothing was judged.`,
 
 // finishRecording returns nil only on evidence that the cluster was consistent. It also checks a recording that
 // it cannot complete, because a violation may be the cause.
-func (a *app) finishRecording(ctx context.Context, c *client.Client, file string, o finishFlags) error {
+func (a *app) finishRecording(ctx context.Context, c *client.Client, file string, f finishFlags) error {
 	file, err := filepath.Abs(file)
 	if err != nil {
 		return err
@@ -76,7 +76,7 @@ func (a *app) finishRecording(ctx context.Context, c *client.Client, file string
 	var warnings []string // they must not precede the reason for a failure
 	c.Note = func(format string, args ...any) { warnings = append(warnings, fmt.Sprintf(format, args...)) }
 	if active {
-		complete := func() error { return completeRecording(ctx, c, o.timeout) }
+		complete := func() error { return completeRecording(ctx, c, f.timeout) }
 		err = a.watchStep(ctx, c.Dir, waitcause.LinksConverged, complete)
 	}
 	if ctx.Err() != nil {
@@ -120,12 +120,12 @@ func (a *app) finishRecording(ctx context.Context, c *client.Client, file string
 	for _, warning := range warnings {
 		a.note("%s", warning)
 	}
-	if result != nil || o.keep {
+	if result != nil || f.keep {
 		if err := a.keepEvidence(ctx, c, file, h, verdicts, doubts); err != nil {
 			return err
 		}
 	}
-	if err := writeVerdicts(o.verdicts, verdicts); err != nil {
+	if err := writeVerdicts(f.verdicts, verdicts); err != nil {
 		return err
 	}
 	return result

@@ -83,49 +83,49 @@ defaults of their container images, such as listening on all interfaces. See doc
 //
 // With --drop-in, which --full-drop-in implies, the server stands in for the emulators LocalStack and
 // local-kms: it obeys their environment variables and runs the user's init scripts.
-func (a *app) runServe(cmd *cobra.Command, o *serveFlags) error {
-	ctx, stopWatching, err := exitWith(cmd.Context(), o.exitWith) // canceled when the --exit-with process ends
+func (a *app) runServe(cmd *cobra.Command, f *serveFlags) error {
+	ctx, stopWatching, err := exitWith(cmd.Context(), f.exitWith) // canceled when the --exit-with process ends
 	if err != nil {
 		return err
 	}
 	defer stopWatching()
-	isDetachedChild := o.readyFD != 0 // the parent passes a pipe on which to report readiness
-	if o.detach && !isDetachedChild && !o.healthCheck {
-		return a.detach(cmd, a.serveDataDir(cmd, o), o.RootKey)
+	isDetachedChild := f.readyFD != 0 // the parent passes a pipe on which to report readiness
+	if f.detach && !isDetachedChild && !f.healthCheck {
+		return a.detach(cmd, a.serveDataDir(cmd, f), f.RootKey)
 	}
 	if isDetachedChild {
-		o.beginDetached()
+		f.beginDetached()
 	}
-	o.dropIn = o.dropIn || o.fullDropIn
-	if o.healthCheck {
+	f.dropIn = f.dropIn || f.fullDropIn
+	if f.healthCheck {
 		// Take only the address from the environment: the server's flags may override any other variable.
-		if err := setUnsetFlags(cmd.Flags(), dropin.Settings{Listen: a.emulatorSettings(o).Listen}); err != nil {
+		if err := setUnsetFlags(cmd.Flags(), dropin.Settings{Listen: a.emulatorSettings(f).Listen}); err != nil {
 			return err
 		}
-		return checkDropInHealth(ctx, &o.Flags)
+		return checkDropInHealth(ctx, &f.Flags)
 	}
-	if o.dropIn {
-		if err := a.applyEmulatorEnv(cmd, o); err != nil {
+	if f.dropIn {
+		if err := a.applyEmulatorEnv(cmd, f); err != nil {
 			return err
 		}
 	}
-	if err := a.completeServeConfig(cmd, o); err != nil {
+	if err := a.completeServeConfig(cmd, f); err != nil {
 		return err
 	}
 	// Forward requests for other AWS services to another emulator: the one at --forward-to, or else moto.
-	startMoto := o.fullDropIn
-	if err := o.upstream.attach(a, &o.ServeConfig, startMoto); err != nil {
+	startMoto := f.fullDropIn
+	if err := f.upstream.attach(a, &f.ServeConfig, startMoto); err != nil {
 		return err
 	}
-	defer o.upstream.close()
+	defer f.upstream.close()
 	var stages *dropin.Stages // the user's init scripts
-	if o.dropIn {
-		stages, err = a.startDropIn(ctx, o)
+	if f.dropIn {
+		stages, err = a.startDropIn(ctx, f)
 		if err != nil {
 			return err
 		}
 	}
-	c, err := inprocess.Serve(ctx, &o.ServeConfig)
+	c, err := inprocess.Serve(ctx, &f.ServeConfig)
 	if err != nil {
 		return err
 	}
@@ -135,40 +135,40 @@ func (a *app) runServe(cmd *cobra.Command, o *serveFlags) error {
 	if dir := string(c.Dir); a.dataDir() != dir || (!a.dataSelectsTarget() && a.projectDataDir() != "") {
 		a.data = dir
 	}
-	if o.dropIn {
-		return errors.Join(a.serveDropIn(ctx, c, o, stages), c.Close())
+	if f.dropIn {
+		return errors.Join(a.serveDropIn(ctx, c, f, stages), c.Close())
 	}
-	return errors.Join(a.serveUntilDone(ctx, c, o), c.Close())
+	return errors.Join(a.serveUntilDone(ctx, c, f), c.Close())
 }
 
 // serveDataDir returns the server's data directory, or "" if it keeps its data in memory.
-func (a *app) serveDataDir(cmd *cobra.Command, o *serveFlags) string {
+func (a *app) serveDataDir(cmd *cobra.Command, f *serveFlags) string {
 	if cmd.Flags().Changed("data") {
 		return a.data
 	}
-	if o.dropIn || o.fullDropIn {
-		return a.emulatorSettings(o).Data
+	if f.dropIn || f.fullDropIn {
+		return a.emulatorSettings(f).Data
 	}
 	return ""
 }
 
 // completeServeConfig fills in the parts of the server's configuration that serve's own flags do not set.
-func (a *app) completeServeConfig(cmd *cobra.Command, o *serveFlags) error {
-	o.Dir = a.serveDataDir(cmd, o)
-	if err := a.ensurePassphrase(o.Dir, o.RootKey); err != nil {
+func (a *app) completeServeConfig(cmd *cobra.Command, f *serveFlags) error {
+	f.Dir = a.serveDataDir(cmd, f)
+	if err := a.ensurePassphrase(f.Dir, f.RootKey); err != nil {
 		return err
 	}
 	wait, err := a.boolVar(inprocess.WaitForReplicasVar)
 	if err != nil {
 		return err
 	}
-	o.WaitForReplicas = o.WaitForReplicas || wait
-	o.DefaultPort = operate.DefaultPort
-	o.Output = a.err
-	o.Note = a.note
-	o.Console = console.New
-	o.RunNode = a.runNode
-	o.Gateway.Version = buildVersion()
+	f.WaitForReplicas = f.WaitForReplicas || wait
+	f.DefaultPort = operate.DefaultPort
+	f.Output = a.err
+	f.Note = a.note
+	f.Console = console.New
+	f.RunNode = a.runNode
+	f.Gateway.Version = buildVersion()
 	return nil
 }
 
@@ -183,7 +183,7 @@ func (a *app) boolVar(name string) (bool, error) {
 }
 
 // serveUntilDone prints the endpoints and "Ready.", then blocks until ctx is canceled.
-func (a *app) serveUntilDone(ctx context.Context, c *inprocess.Cluster, o *serveFlags) error {
+func (a *app) serveUntilDone(ctx context.Context, c *inprocess.Cluster, f *serveFlags) error {
 	if err := a.printEndpoints(c.Cluster, a.commandPrefix()+" env"); err != nil {
 		return err
 	}
@@ -191,5 +191,5 @@ func (a *app) serveUntilDone(ctx context.Context, c *inprocess.Cluster, o *serve
 		return err
 	}
 	a.note("Ready.")
-	return o.awaitShutdown(ctx, c)
+	return f.awaitShutdown(ctx, c)
 }

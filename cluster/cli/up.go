@@ -109,22 +109,22 @@ const readyTimeout = time.Minute
 
 // runUp starts the cluster in --data. Without detach, this process becomes the cluster's supervisor,
 // unless the cluster already has one.
-func (a *app) runUp(ctx context.Context, o *clusterflags.Flags, detach bool, timeout time.Duration) error {
-	c, err := a.prepare(ctx, o)
+func (a *app) runUp(ctx context.Context, flags *clusterflags.Flags, detach bool, timeout time.Duration) error {
+	c, err := a.prepare(ctx, flags)
 	if err != nil {
 		return err
 	}
 	if detach {
-		return a.upDetached(ctx, c, timeout, o)
+		return a.upDetached(ctx, c, timeout, flags)
 	}
 	err = c.ClaimSupervision()
 	if errors.Is(err, operate.ErrSupervised) {
-		return a.upDetached(ctx, c, timeout, o)
+		return a.upDetached(ctx, c, timeout, flags)
 	}
 	if err != nil {
 		return err
 	}
-	return a.upForeground(ctx, c, cmp.Or(timeout, readyTimeout), o)
+	return a.upForeground(ctx, c, cmp.Or(timeout, readyTimeout), flags)
 }
 
 // nodeProgram returns the means of starting the nodes of the cluster in --data. Normally each node is a
@@ -149,25 +149,25 @@ func (a *app) nodeProgram() (process.Program, error) {
 
 // prepare creates or opens the cluster in --data and applies the flags to it. It does not start the
 // cluster.
-func (a *app) prepare(ctx context.Context, o *clusterflags.Flags) (*operate.Cluster, error) {
-	if err := o.Load(); err != nil { // validates the flags and reads the files that they name
+func (a *app) prepare(ctx context.Context, flags *clusterflags.Flags) (*operate.Cluster, error) {
+	if err := flags.Load(); err != nil { // validates the flags and reads the files that they name
 		return nil, err
 	}
 	program, err := a.nodeProgram() // determines how the cluster will start its nodes
 	if err != nil {
 		return nil, err
 	}
-	if err := a.ensurePassphrase(a.data, o.RootKey); err != nil {
+	if err := a.ensurePassphrase(a.data, flags.RootKey); err != nil {
 		return nil, err
 	}
-	c, err := operate.Prepare(a.data, o.Options, program, a.note)
+	c, err := operate.Prepare(a.data, flags.Options, program, a.note)
 	if err != nil {
 		return nil, err
 	}
-	for _, text := range o.Warnings(c.File) {
+	for _, text := range flags.Warnings(c.File) {
 		a.note("warning: %s", text)
 	}
-	if err := o.Apply(ctx, c); err != nil { // stores the remaining settings, such as fault rules
+	if err := flags.Apply(ctx, c); err != nil { // stores the remaining settings, such as fault rules
 		// Prepare has already stored the other flags. This error type lets the caller revert them.
 		return nil, rejection{err, c}
 	}
@@ -195,13 +195,13 @@ func revertIfRejected(ctx context.Context, err error) error {
 
 // upDetached starts the cluster under a background supervisor and waits until it is ready. On
 // failure it leaves the processes running for inspection.
-func (a *app) upDetached(ctx context.Context, c *operate.Cluster, timeout time.Duration, o *clusterflags.Flags) error {
-	releaseClients, err := o.HoldClients(c)
+func (a *app) upDetached(ctx context.Context, c *operate.Cluster, timeout time.Duration, flags *clusterflags.Flags) error {
+	releaseClients, err := flags.HoldClients(c)
 	if err != nil {
 		return err
 	}
 	wasRunning := process.CountAlive(c.Dir) > 0
-	err = a.startWithin(ctx, c, timeout, o, c.Detach)
+	err = a.startWithin(ctx, c, timeout, flags, c.Detach)
 	releaseClients()
 	if err != nil {
 		if n := process.CountAlive(c.Dir); n > 0 {
@@ -218,7 +218,7 @@ func (a *app) upDetached(ctx context.Context, c *operate.Cluster, timeout time.D
 // startWithin calls launch to start the cluster's processes, and then finishStartup. timeout is that of
 // --timeout, or 0 for the default.
 func (a *app) startWithin(
-	ctx context.Context, c *operate.Cluster, timeout time.Duration, o *clusterflags.Flags,
+	ctx context.Context, c *operate.Cluster, timeout time.Duration, flags *clusterflags.Flags,
 	launch func(context.Context) error,
 ) error {
 	limited, cancel := context.WithTimeout(ctx, cmp.Or(timeout, readyTimeout))
@@ -235,7 +235,7 @@ func (a *app) startWithin(
 	if err != nil {
 		return err
 	}
-	return a.finishStartup(ctx, c, o)
+	return a.finishStartup(ctx, c, flags)
 }
 
 // upForeground runs `meridian up` without --detach. It starts the supervisor, which runs the cluster's
@@ -245,7 +245,7 @@ func (a *app) startWithin(
 // A cluster that is only partly up, or not ready within timeout, keeps running. Any other startup error
 // stops it.
 func (a *app) upForeground(
-	ctx context.Context, c *operate.Cluster, timeout time.Duration, o *clusterflags.Flags,
+	ctx context.Context, c *operate.Cluster, timeout time.Duration, flags *clusterflags.Flags,
 ) error {
 	a.data = string(c.Dir) // an absolute path keeps printed commands valid in any directory
 	screen := a.screen()   // a status view that is redrawn in place; nil without a terminal
@@ -256,7 +256,7 @@ func (a *app) upForeground(
 	defer cancel()
 	// Startup creates the keys of --seed-file, if given. Until then the gateway delays client requests, so
 	// that no client takes a name that the file needs.
-	releaseClients, err := o.HoldClients(c)
+	releaseClients, err := flags.HoldClients(c)
 	if err != nil {
 		return err
 	}
@@ -265,7 +265,7 @@ func (a *app) upForeground(
 		supervised <- c.Supervise(ctx)
 		cancel() // if the supervisor fails, end the waits below
 	}()
-	err = a.awaitStartup(ctx, c, timeout, o)
+	err = a.awaitStartup(ctx, c, timeout, flags)
 	// Let clients in even after a timeout. Startup then continues in the background, and delays requests
 	// again while it creates the keys.
 	releaseClients()
@@ -297,11 +297,11 @@ func (a *app) upForeground(
 // awaitStartup returns the result of finishStartup. After timeout, or if injected faults prevent an election, it
 // returns nil instead: startup then continues in the background, and its result is only printed.
 func (a *app) awaitStartup(
-	ctx context.Context, c *operate.Cluster, timeout time.Duration, o *clusterflags.Flags,
+	ctx context.Context, c *operate.Cluster, timeout time.Duration, flags *clusterflags.Flags,
 ) error {
 	faults, _ := c.Client().Faults() // the nodes report an unreadable table
 	started := make(chan error, 1)
-	go func() { started <- a.finishStartup(ctx, c, o) }()
+	go func() { started <- a.finishStartup(ctx, c, flags) }()
 	select {
 	case err := <-started:
 		if !blockedByFaults(err) {
@@ -320,7 +320,7 @@ func (a *app) awaitStartup(
 			if ctx.Err() != nil {
 				return
 			}
-			err = a.finishStartup(ctx, c, o)
+			err = a.finishStartup(ctx, c, flags)
 		}
 		if ctx.Err() != nil {
 			return
@@ -358,7 +358,7 @@ func awaitOtherFaults(ctx context.Context, c *operate.Cluster, known []fault.Rul
 
 // finishStartup waits until the cluster is ready and any requested recording has started, then
 // creates the seed file's keys.
-func (a *app) finishStartup(ctx context.Context, c *operate.Cluster, o *clusterflags.Flags) error {
+func (a *app) finishStartup(ctx context.Context, c *operate.Cluster, flags *clusterflags.Flags) error {
 	awaitReady := func() error { return c.AwaitReady(ctx) }
 	if err := a.watchStep(ctx, c.Dir, waitcause.Startup, awaitReady); err != nil {
 		return err
@@ -366,7 +366,7 @@ func (a *app) finishStartup(ctx context.Context, c *operate.Cluster, o *clusterf
 	if faults, _ := c.Client().Faults(); len(faults) > 0 && !a.json { // the nodes report an unreadable table
 		a.note("still injected: %s; `meridian heal` removes network faults", linkfault.Faults(faults))
 	}
-	err := a.watchStep(ctx, c.Dir, waitcause.Delivered, func() error { return o.Finish(ctx, c) })
+	err := a.watchStep(ctx, c.Dir, waitcause.Delivered, func() error { return flags.Finish(ctx, c) })
 	if err != nil && ctx.Err() == nil {
 		return rejection{err, c}
 	}

@@ -22,17 +22,17 @@ const tempClusterPrefix = "meridian-up.scratch-"
 // runUpOwned runs `meridian up --exit-with`, whose cluster ends with another process, its owner. This process
 // is the supervisor. With --detach, a copy of it in a new session is, which can stop the nodes even after a
 // SIGKILL to the owner's whole process group.
-func (a *app) runUpOwned(cmd *cobra.Command, o *upFlags) error {
-	ctx, stopWatching, err := exitWith(cmd.Context(), o.exitWith)
+func (a *app) runUpOwned(cmd *cobra.Command, f *upFlags) error {
+	ctx, stopWatching, err := exitWith(cmd.Context(), f.exitWith)
 	if err != nil {
 		return err
 	}
 	defer stopWatching()
-	if err := o.LoadAddress(); err != nil {
+	if err := f.LoadAddress(); err != nil {
 		return err
 	}
 
-	temporary := o.AnyPort && !cmd.Flags().Changed("data")
+	temporary := f.AnyPort && !cmd.Flags().Changed("data")
 	userDir := a.data
 	if temporary {
 		userDir = ""
@@ -41,19 +41,19 @@ func (a *app) runUpOwned(cmd *cobra.Command, o *upFlags) error {
 			operate.ErrUsage, userDir)
 	}
 
-	if o.readyFD != 0 {
-		o.beginDetached()
-	} else if o.detach {
-		return a.detach(cmd, userDir, o.RootKey)
+	if f.readyFD != 0 {
+		f.beginDetached()
+	} else if f.detach {
+		return a.detach(cmd, userDir, f.RootKey)
 	}
 	if temporary {
-		return a.superviseTemporary(ctx, o)
+		return a.superviseTemporary(ctx, f)
 	}
-	return revertIfRejected(ctx, a.superviseOwned(ctx, o))
+	return revertIfRejected(ctx, a.superviseOwned(ctx, f))
 }
 
 // superviseTemporary is superviseOwned in a new directory, which it deletes afterwards.
-func (a *app) superviseTemporary(ctx context.Context, o *upFlags) error {
+func (a *app) superviseTemporary(ctx context.Context, f *upFlags) error {
 	dir, remove, err := datadir.NewTemp(os.TempDir(), tempClusterPrefix)
 	if err != nil {
 		return fmt.Errorf("cannot create a temporary data directory: %w; set TMPDIR, or choose one with --data", err)
@@ -66,8 +66,8 @@ func (a *app) superviseTemporary(ctx context.Context, o *upFlags) error {
 	}
 
 	a.data = dir
-	o.StaleReads.Allow = true // as in an in-memory server: only a test uses these keys
-	err = a.superviseOwned(ctx, o)
+	f.StaleReads.Allow = true // as in an in-memory server: only a test uses these keys
+	err = a.superviseOwned(ctx, f)
 	if errors.Is(err, operate.ErrUnknown) { // a timeout, whose message refers to the logs
 		err = fmt.Errorf("%w. That directory is now deleted: to keep the logs, run again with --data", err)
 	}
@@ -83,15 +83,15 @@ func (a *app) superviseTemporary(ctx context.Context, o *upFlags) error {
 
 // superviseOwned runs the cluster in a.data until ctx is canceled. Unlike upForeground, it stops a cluster that
 // does not become ready, because the owner is a program that takes the printed endpoints to mean that it is.
-func (a *app) superviseOwned(ctx context.Context, o *upFlags) error {
-	c, err := a.prepare(ctx, &o.Flags)
+func (a *app) superviseOwned(ctx context.Context, f *upFlags) error {
+	c, err := a.prepare(ctx, &f.Flags)
 	if err != nil {
 		return err
 	}
 	if err := c.ClaimSupervision(); err != nil {
 		return err
 	}
-	releaseClients, err := o.HoldClients(c) // until the keys of --seed-file exist
+	releaseClients, err := f.HoldClients(c) // until the keys of --seed-file exist
 	if err != nil {
 		return err
 	}
@@ -107,13 +107,13 @@ func (a *app) superviseOwned(ctx context.Context, o *upFlags) error {
 		return nil
 	}
 
-	err = a.startWithin(ctx, c, o.timeout, &o.Flags, launch)
+	err = a.startWithin(ctx, c, f.timeout, &f.Flags, launch)
 	releaseClients()
 	if err == nil {
 		err = a.printEndpoints(c, a.commandPrefix()+" env")
 	}
-	if err == nil && o.readyFD != 0 {
-		err = o.reportReady(c.Dir)
+	if err == nil && f.readyFD != 0 {
+		err = f.reportReady(c.Dir)
 	}
 	if err == nil || ctx.Err() != nil { // after a cancellation, err is only its symptom
 		return <-supervised

@@ -27,10 +27,10 @@ type upstreamEmulator struct {
 }
 
 // claimUpstream rejects an emulator that has data. The caller must call release.
-func (o *programServerFlags) claimUpstream(ctx context.Context, a *app) (*upstreamEmulator, error) {
+func (p *programServerFlags) claimUpstream(ctx context.Context, a *app) (*upstreamEmulator, error) {
 	s := new(upstreamEmulator)
-	if o.forwardTo != "" {
-		origin := strings.TrimRight(o.forwardTo, "/")
+	if p.forwardTo != "" {
+		origin := strings.TrimRight(p.forwardTo, "/")
 		isMoto, err := checkMotoIsEmpty(ctx, origin)
 		if err != nil {
 			return nil, err
@@ -47,8 +47,8 @@ func (o *programServerFlags) claimUpstream(ctx context.Context, a *app) (*upstre
 
 // release is like reset after the last run, even an interrupted one. It only prints an error, which must not cost a
 // finished run its result.
-func (s *upstreamEmulator) release(ctx context.Context, a *app) {
-	if err := s.reset(context.WithoutCancel(ctx)); err != nil {
+func (e *upstreamEmulator) release(ctx context.Context, a *app) {
+	if err := e.reset(context.WithoutCancel(ctx)); err != nil {
 		a.note("warning: %s", message(err))
 	}
 }
@@ -61,11 +61,11 @@ func asUsageIfStateInUse(err error) error {
 }
 
 // reset removes what the previous run has left.
-func (s *upstreamEmulator) reset(ctx context.Context) error {
-	if s.moto == "" {
+func (e *upstreamEmulator) reset(ctx context.Context) error {
+	if e.moto == "" {
 		return nil
 	}
-	resp, err := requestMoto(ctx, http.MethodPost, s.moto+motoResetPath)
+	resp, err := requestMoto(ctx, http.MethodPost, e.moto+motoResetPath)
 	if err != nil {
 		return err
 	}

@@ -29,9 +29,9 @@ const (
 // interceptor is an HTTP transport that also receives the KMS operation name of each request.
 type interceptor func(r *http.Request, operation string) (*http.Response, error)
 
-func (f interceptor) RoundTrip(r *http.Request) (*http.Response, error) {
+func (in interceptor) RoundTrip(r *http.Request) (*http.Response, error) {
 	_, operation, _ := strings.Cut(r.Header.Get("X-Amz-Target"), ".")
-	return f(r, operation)
+	return in(r, operation)
 }
 
 func respond(status int, body string) (*http.Response, error) {
@@ -60,9 +60,9 @@ func (a *account) forward(r *http.Request) (*http.Response, error) {
 	return http.DefaultTransport.RoundTrip(r)
 }
 
-// remote returns an endpoint that compare treats as remote, and whose requests all go to f.
-func remote(f interceptor) endpoint.Endpoint {
-	return endpoint.Endpoint{URL: "http://far", HTTP: &http.Client{Transport: f}}
+// remote returns an endpoint that compare treats as remote, and whose requests all go to in.
+func remote(in interceptor) endpoint.Endpoint {
+	return endpoint.Endpoint{URL: "http://far", HTTP: &http.Client{Transport: in}}
 }
 
 // failing returns a transport that handles the nth request for an operation in a Region with fail.

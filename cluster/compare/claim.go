@@ -97,7 +97,7 @@ func (st *step) variables() []string {
 
 // expectsError reports whether the step's assertions expect its request to fail.
 func (st *step) expectsError() bool {
-	return slices.ContainsFunc(st.assertions, func(s assertion) bool { return s.Code != "" })
+	return slices.ContainsFunc(st.assertions, func(a assertion) bool { return a.Code != "" })
 }
 
 // managedAlias returns the alias of the AWS managed key that the step describes, or "". DescribeKey

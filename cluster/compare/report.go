@@ -190,9 +190,9 @@ type Strictness struct {
 	SecondHand bool // count claims of rank SecondHand
 }
 
-// effective returns v, or MatchesAWS if c ignores this kind of mismatch.
-func (c Strictness) effective(source Source, v Verdict) Verdict {
-	if source.Rank == SecondHand && !c.SecondHand || v == MessageDiffers && !c.Messages {
+// effective returns v, or MatchesAWS if s ignores this kind of mismatch.
+func (s Strictness) effective(source Source, v Verdict) Verdict {
+	if source.Rank == SecondHand && !s.SecondHand || v == MessageDiffers && !s.Messages {
 		return MatchesAWS
 	}
 	return v
@@ -200,11 +200,11 @@ func (c Strictness) effective(source Source, v Verdict) Verdict {
 
 // CompareWith compares the report with a baseline of known differences. It returns the results whose
 // verdict regressed and those whose verdict improved.
-func (r *Report) CompareWith(k Known, c Strictness) (worse, better []Result) {
+func (r *Report) CompareWith(k Known, s Strictness) (worse, better []Result) {
 	for _, result := range r.Results {
-		was, now := MatchesAWS, c.effective(result.Source, result.Verdict)
+		was, now := MatchesAWS, s.effective(result.Source, result.Verdict)
 		if d, ok := k[result.ID]; ok {
-			was = c.effective(result.Source, d.Verdict)
+			was = s.effective(result.Source, d.Verdict)
 		}
 		switch before, after := slices.Index(Verdicts(), was), slices.Index(Verdicts(), now); {
 		case after > before:
@@ -218,14 +218,14 @@ func (r *Report) CompareWith(k Known, c Strictness) (worse, better []Result) {
 
 // Differences returns a copy of before, the baseline of known differences, updated with the
 // report's verdicts. Existing reasons are kept, as are the entries of claims that were not run.
-func (r *Report) Differences(before Known, c Strictness) Known {
+func (r *Report) Differences(before Known, s Strictness) Known {
 	now := maps.Clone(before)
 	if now == nil {
 		now = Known{}
 	}
 	for _, result := range r.Results {
 		delete(now, result.ID)
-		if v := c.effective(result.Source, result.Verdict); v != MatchesAWS {
+		if v := s.effective(result.Source, result.Verdict); v != MatchesAWS {
 			now[result.ID] = Difference{v, before[result.ID].Reason}
 		}
 	}

@@ -89,15 +89,15 @@ func (r *runner) send(ctx context.Context, region, operation string, input map[s
 }
 
 // outcomeUnknown reports whether a failed request may have taken effect.
-func outcomeUnknown(a endpoint.Response, err error) bool {
-	return err != nil || a.Status >= http.StatusInternalServerError && !a.Unimplemented()
+func outcomeUnknown(r endpoint.Response, err error) bool {
+	return err != nil || r.Status >= http.StatusInternalServerError && !r.Unimplemented()
 }
 
 // mayBeStale reports whether a response is a NotFoundException that AWS's eventual consistency
 // explains: the request names a key or alias that the run created recently. Local endpoints are
 // expected to be consistent.
-func (r *runner) mayBeStale(a endpoint.Response, input map[string]any) bool {
-	if a.Code != kmsapi.NotFoundException || r.IsLocal() {
+func (r *runner) mayBeStale(resp endpoint.Response, input map[string]any) bool {
+	if resp.Code != kmsapi.NotFoundException || r.IsLocal() {
 		return false
 	}
 	for _, value := range input {

@@ -13,14 +13,14 @@ import (
 
 // avoidsDegraded reports whether a request should go to a degraded node only if no other is ready. A client that
 // has asked for stale reads must still reach the nodes that lag.
-func (g *Gateway) avoidsDegraded(x *exchange) bool {
+func (g *Gateway) avoidsDegraded(e *exchange) bool {
 	if g.pinsNode() {
 		return false
 	}
-	if !x.readOnly() {
+	if !e.readOnly() {
 		return true
 	}
-	if level := x.r.Header.Get(awsjson.ConsistencyHeader); level != "" {
+	if level := e.r.Header.Get(awsjson.ConsistencyHeader); level != "" {
 		return isLinearizable(level)
 	}
 	return !g.allowsStale.Load()

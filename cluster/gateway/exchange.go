@@ -55,22 +55,22 @@ func newExchange(w http.ResponseWriter, r *http.Request, id string, body []byte)
 	return x
 }
 
-func (x *exchange) readOnly() bool { return x.op != nil && x.op.ReadOnly() }
+func (e *exchange) readOnly() bool { return e.op != nil && e.op.ReadOnly() }
 
 // retryable reports whether the request may safely reach two nodes, because it is read-only or the
 // Region can deduplicate it. A retried STS request at worst creates an unused session.
-func (x *exchange) retryable() bool { return x.readOnly() || x.InvocationID != "" || x.forSTS }
+func (e *exchange) retryable() bool { return e.readOnly() || e.InvocationID != "" || e.forSTS }
 
 // fail builds an error response that originates in the gateway.
-func (x *exchange) fail(apiErr *kmsapi.Error) response {
-	return errorResponse(x.w, x.RequestID, apiErr)
+func (e *exchange) fail(apiErr *kmsapi.Error) response {
+	return errorResponse(e.w, e.RequestID, apiErr)
 }
 
 // setOutcome notes the response that the client gets.
-func (x *exchange) setOutcome(resp response) {
-	x.outcome.Status, x.outcome.Body = resp.Status, resp.Body
-	x.outcome.Authenticated = resp.Header.Get(awsjson.AccountHeader) != ""
+func (e *exchange) setOutcome(resp response) {
+	e.outcome.Status, e.outcome.Body = resp.Status, resp.Body
+	e.outcome.Authenticated = resp.Header.Get(awsjson.AccountHeader) != ""
 	if resp.Status >= http.StatusBadRequest {
-		x.outcome.Error = kmsapi.ParseError(resp.Status, resp.Body)
+		e.outcome.Error = kmsapi.ParseError(resp.Status, resp.Body)
 	}
 }

@@ -26,12 +26,12 @@ func (g *Gateway) followLock() {
 	}
 }
 
-// awaitGate waits until the gate is open, and no scope covers x unless x is nil. Otherwise it returns an error
+// awaitGate waits until the gate is open, and no scope covers e unless e is nil. Otherwise it returns an error
 // that SDKs retry.
-func (g *Gateway) awaitGate(ctx context.Context, x *exchange) *kmsapi.Error {
+func (g *Gateway) awaitGate(ctx context.Context, e *exchange) *kmsapi.Error {
 	var covers func(*adminapi.HoldScope) bool
-	if x != nil {
-		covers = func(scope *adminapi.HoldScope) bool { return g.covers(scope, x) }
+	if e != nil {
+		covers = func(scope *adminapi.HoldScope) bool { return g.covers(scope, e) }
 	} else if closed, _ := g.gate.State(); !closed {
 		return nil
 	}
@@ -43,9 +43,9 @@ func (g *Gateway) awaitGate(ctx context.Context, x *exchange) *kmsapi.Error {
 }
 
 // enterGate lets a routed request in, unless it must wait. If ok, the caller must leave g.gate with scope.
-func (g *Gateway) enterGate(x *exchange) (scope *adminapi.HoldScope, ok bool) {
+func (g *Gateway) enterGate(e *exchange) (scope *adminapi.HoldScope, ok bool) {
 	scope = g.gate.Scope()
-	if scope != nil && g.covers(scope, x) {
+	if scope != nil && g.covers(scope, e) {
 		return nil, false
 	}
 	return scope, g.gate.TryEnterOutside(scope)
@@ -53,13 +53,13 @@ func (g *Gateway) enterGate(x *exchange) (scope *adminapi.HoldScope, ok bool) {
 
 // covers reports whether a request could see the keys that are being seeded. It asks a node for the caller's
 // account only if that decides it.
-func (g *Gateway) covers(scope *adminapi.HoldScope, x *exchange) bool {
+func (g *Gateway) covers(scope *adminapi.HoldScope, e *exchange) bool {
 	const anyAccount = ""
-	if !scope.Covers(x.pool.region, anyAccount, x.op, x.Body) {
+	if !scope.Covers(e.pool.region, anyAccount, e.op, e.Body) {
 		return false
 	}
-	identified := g.queryNodes(x, inject.Directive{DryRun: true}, g.timing.probeTimeout, x.pool)
-	return scope.Covers(x.pool.region, identified.Header.Get(awsjson.AccountHeader), x.op, x.Body)
+	identified := g.queryNodes(e, inject.Directive{DryRun: true}, g.timing.probeTimeout, e.pool)
+	return scope.Covers(e.pool.region, identified.Header.Get(awsjson.AccountHeader), e.op, e.Body)
 }
 
 // serveReady responds with 200 if every Region has a ready node and the gate is open. The process that

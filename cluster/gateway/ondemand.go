@@ -73,21 +73,21 @@ func (g *Gateway) Reload(ctx context.Context) error {
 
 // missingRegions returns the AWS Regions that a request needs and that are not running: the one it
 // is signed for, and the target of ReplicateKey. port is the Region of the request's port, if any.
-func (g *Gateway) missingRegions(x *exchange, port string) []string {
-	signed := x.signedRegion
-	if signed == "" && g.unsignedRegion != "" && x.op != nil {
+func (g *Gateway) missingRegions(e *exchange, port string) []string {
+	signed := e.signedRegion
+	if signed == "" && g.unsignedRegion != "" && e.op != nil {
 		// An unsigned request counts as signed for the Region that will serve it.
-		signed = g.regionOfHost(x.r.Host)
-		if p, apiErr := g.route(x, port); apiErr == nil {
+		signed = g.regionOfHost(e.r.Host)
+		if p, apiErr := g.route(e, port); apiErr == nil {
 			signed = p.region
 		}
 	}
-	if (port != "" && port != signed) || g.isSignedForOtherHost(x) {
+	if (port != "" && port != signed) || g.isSignedForOtherHost(e) {
 		return nil // the request will be rejected
 	}
 	names := []string{signed}
-	target := string(x.Fields.ReplicaRegion)
-	if x.Operation == "ReplicateKey" && arn.PartitionOf(target) == arn.PartitionOf(signed) {
+	target := string(e.Fields.ReplicaRegion)
+	if e.Operation == "ReplicateKey" && arn.PartitionOf(target) == arn.PartitionOf(signed) {
 		names = append(names, target)
 	}
 	if g.pool(signed) == nil && !awsregion.Exists(signed) {
@@ -103,27 +103,27 @@ func (g *Gateway) missingRegions(x *exchange, port string) []string {
 // all Regions share their credentials. If none responds, the Regions start anyway, so that no Region
 // depends on another. They then authenticate later requests, which bounds what a client without
 // credentials can start.
-func (g *Gateway) startMissingRegions(x *exchange, port string) (resp response, ok bool) {
+func (g *Gateway) startMissingRegions(e *exchange, port string) (resp response, ok bool) {
 	if g.startRegions == nil {
 		return resp, true
 	}
-	missing := g.missingRegions(x, port)
+	missing := g.missingRegions(e, port)
 	if len(missing) == 0 {
 		return resp, true
 	}
-	ctx := x.r.Context()
+	ctx := e.r.Context()
 	httpserver.ReleaseSlot(ctx)
-	resp = g.queryNodes(x, inject.Directive{Authenticate: true}, g.timing.probeTimeout, g.pools()...)
+	resp = g.queryNodes(e, inject.Directive{Authenticate: true}, g.timing.probeTimeout, g.pools()...)
 	switch {
 	case ctx.Err() != nil:
 		return response{}, false
 	case resp.Status != http.StatusOK && resp.Status != 0:
-		maps.Copy(x.w.Header(), resp.Header)
+		maps.Copy(e.w.Header(), resp.Header)
 		return resp, false
 	}
 	if err := g.startRegions(ctx, missing...); err != nil {
 		g.log.Error("cannot start a Region on demand", "regions", missing, "err", err)
-		return x.fail(startFailure(missing[0])), false
+		return e.fail(startFailure(missing[0])), false
 	}
 	return response{}, true
 }

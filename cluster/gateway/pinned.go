@@ -25,15 +25,15 @@ func (g *Gateway) servePinned(w http.ResponseWriter, r *http.Request) {
 	g.serveInstrumented(w, r, "")
 }
 
-// routePinned returns the pool of the node that a pinned request's path names, and sets x.pinned.
-func (g *Gateway) routePinned(x *exchange, path string) (*pool, *kmsapi.Error) {
+// routePinned returns the pool of the node that a pinned request's path names, and sets e.pinned.
+func (g *Gateway) routePinned(e *exchange, path string) (*pool, *kmsapi.Error) {
 	name := strings.TrimSuffix(strings.TrimPrefix(path, pinnedPrefix), "/")
 	p := g.pool(layout.RegionOf(name))
 	if p == nil || p.node(name) == nil {
 		return nil, kmsapi.Errorf(kmsapi.ValidationException,
 			"The endpoint names the node %.64q, which this cluster does not have: see `meridian status`.", name)
 	}
-	x.pinned = name
+	e.pinned = name
 	return p, nil
 }
 
@@ -49,9 +49,9 @@ func (p *pool) node(name string) *backend {
 
 // pick returns the node of p for the request's next attempt, or nil. A pinned request goes to its node even if that
 // is not ready, because a test wants to see what such a node responds.
-func (x *exchange) pick(p *pool, tried []*backend, sticky time.Duration, avoidDegraded bool) *backend {
-	if x.pinned != "" {
-		return p.node(x.pinned)
+func (e *exchange) pick(p *pool, tried []*backend, sticky time.Duration, avoidDegraded bool) *backend {
+	if e.pinned != "" {
+		return p.node(e.pinned)
 	}
 	if avoidDegraded {
 		return p.pickPreferred(tried, sticky)
@@ -61,13 +61,13 @@ func (x *exchange) pick(p *pool, tried []*backend, sticky time.Duration, avoidDe
 
 // pinnedFailure returns the response to a pinned request whose last attempt failed with the given outcome. unready
 // is the node's own error, if it sent one.
-func pinnedFailure(w http.ResponseWriter, x *exchange, outcome string, unready response) response {
+func pinnedFailure(w http.ResponseWriter, e *exchange, outcome string, unready response) response {
 	if unready.Status != 0 {
-		return noReadyNodeResponse(w, x.RequestID, x.Region, unready)
+		return noReadyNodeResponse(w, e.RequestID, e.Region, unready)
 	}
 	format := "Node %s did not respond; it is unknown whether the request was executed."
 	if outcome == unsent {
 		format = "Node %s cannot be reached, and the endpoint allows no other."
 	}
-	return errorResponse(w, x.RequestID, kmsapi.Errorf(kmsapi.KMSInternalException, format, x.pinned))
+	return errorResponse(w, e.RequestID, kmsapi.Errorf(kmsapi.KMSInternalException, format, e.pinned))
 }

@@ -58,12 +58,12 @@ func errorResponse(w http.ResponseWriter, id string, apiErr *kmsapi.Error) respo
 //
 // Each iteration picks a node that has not been tried, and makes one attempt. It starts over after waiting for
 // either of two things: a ready node, for up to readyWait in total, or the end of a reset of the cluster.
-func (g *Gateway) proxy(w http.ResponseWriter, x *exchange, directive inject.Directive) response {
-	r, p := x.r, x.pool
+func (g *Gateway) proxy(w http.ResponseWriter, e *exchange, directive inject.Directive) response {
+	r, p := e.r, e.pool
 	p.requestArrived.Broadcast() // the nodes of an idle Region are probed less often; return to the normal rate
 	start := time.Now()
-	directive.Via = x.via // the AWS service that makes the request for its caller, if any
-	isWrite := x.op != nil && !x.readOnly() && !directive.Probe
+	directive.Via = e.via // the AWS service that makes the request for its caller, if any
+	isWrite := e.op != nil && !e.readOnly() && !directive.Probe
 	sticky := g.stickyInterval(r) // for how long successive requests prefer the same node
 	var tried []*backend
 	var probeRequested bool
@@ -71,7 +71,7 @@ func (g *Gateway) proxy(w http.ResponseWriter, x *exchange, directive inject.Dir
 	var undecided *backend   // a node that has received this write, and may yet execute it
 	for {
 		becameReady := p.nodeReady.Wait() // subscribe before pick, to avoid a lost wakeup
-		b := x.pick(p, tried, sticky, g.avoidsDegraded(x))
+		b := e.pick(p, tried, sticky, g.avoidsDegraded(e))
 		if b == nil {
 			// Wait for a ready node. Meanwhile, let another request have this one's slot in the concurrency limit.
 			httpserver.ReleaseSlot(r.Context())
@@ -84,9 +84,9 @@ func (g *Gateway) proxy(w http.ResponseWriter, x *exchange, directive inject.Dir
 				tried = nil // a node that failed earlier may have recovered
 				continue
 			case <-time.After(g.timing.readyWait - time.Since(start)):
-				return noReadyNodeResponse(w, x.RequestID, p.region, lastUnready)
+				return noReadyNodeResponse(w, e.RequestID, p.region, lastUnready)
 			case <-g.stopping: // no probe will find a ready node, and the wait would delay the shutdown
-				return noReadyNodeResponse(w, x.RequestID, p.region, lastUnready)
+				return noReadyNodeResponse(w, e.RequestID, p.region, lastUnready)
 			case <-r.Context().Done():
 				return response{}
 			}
@@ -94,10 +94,10 @@ func (g *Gateway) proxy(w http.ResponseWriter, x *exchange, directive inject.Dir
 
 		// The gate holds requests while the cluster is reset or seeded. It may have closed while this request
 		// was delayed or waited for a node.
-		scope, entered := g.enterGate(x)
+		scope, entered := g.enterGate(e)
 		if !entered {
-			if apiErr := g.awaitGate(r.Context(), x); apiErr != nil {
-				return errorResponse(w, x.RequestID, apiErr)
+			if apiErr := g.awaitGate(r.Context(), e); apiErr != nil {
+				return errorResponse(w, e.RequestID, apiErr)
 			}
 			p = cmp.Or(g.pool(p.region), p) // the reset may have replaced the pool
 			start, tried = time.Now(), nil
@@ -111,7 +111,7 @@ func (g *Gateway) proxy(w http.ResponseWriter, x *exchange, directive inject.Dir
 
 		tried = append(tried, b)
 		var abandon func() bool
-		if x.retryable() && x.pinned == "" {
+		if e.retryable() && e.pinned == "" {
 			abandon = g.abandonIfSilent(p, b, tried, start)
 		}
 		resp := response{Header: w.Header()}
@@ -120,7 +120,7 @@ func (g *Gateway) proxy(w http.ResponseWriter, x *exchange, directive inject.Dir
 			if isWrite {
 				httpserver.ReleaseSlot(r.Context()) // Begin may wait
 				t := p.tickets.Begin(&ticket.Client{
-					Arrived: x.start,
+					Arrived: e.start,
 					Closed:  func() bool { return r.Context().Err() != nil },
 					Socket:  hangup.FromContext(r.Context()),
 				})
@@ -130,14 +130,14 @@ func (g *Gateway) proxy(w http.ResponseWriter, x *exchange, directive inject.Dir
 				}
 				defer func() { p.endAttempt(t, outcome == responded && resp.Status < http.StatusInternalServerError) }()
 			}
-			return g.attempt(x, b, abandon, directive, &resp)
+			return g.attempt(e, b, abandon, directive, &resp)
 		}()
 		if errors.Is(err, errClientLeft) {
 			return response{}
 		}
 		g.metrics.attempts.WithLabelValues(b.name, outcome).Inc()
 		if outcome == responded {
-			return resp.unlessUndecided(w, x.RequestID, undecided)
+			return resp.unlessUndecided(w, e.RequestID, undecided)
 		}
 		if outcome == unknown && isWrite {
 			undecided = b
@@ -152,17 +152,17 @@ func (g *Gateway) proxy(w http.ResponseWriter, x *exchange, directive inject.Dir
 		}
 		g.log.Warn("request to node failed", "node", b.name, "err", err, "outcome", outcome)
 		switch {
-		case x.pinned != "" && outcome == unsent && isTimeout(err) && time.Since(start) < g.timeoutOf(x):
+		case e.pinned != "" && outcome == unsent && isTimeout(err) && time.Since(start) < g.timeoutOf(e):
 			// A paused node does not complete the handshake of a new connection. Wait as long as on an existing one.
-		case x.pinned != "":
-			return pinnedFailure(w, x, outcome, lastUnready)
+		case e.pinned != "":
+			return pinnedFailure(w, e, outcome, lastUnready)
 		case outcome == unsent: // the node did not execute the request, so a retry is safe
 			p.setReady(b, false) // until its next successful readiness probe
-		case !x.retryable(): // the node may have executed it, and the Region could not recognize a retry
-			return errorResponse(w, x.RequestID, kmsapi.Errorf(kmsapi.KMSInternalException,
+		case !e.retryable(): // the node may have executed it, and the Region could not recognize a retry
+			return errorResponse(w, e.RequestID, kmsapi.Errorf(kmsapi.KMSInternalException,
 				"Node %s did not respond; it is unknown whether the request was executed.", b.name))
 		case time.Since(start) >= retryCutoff:
-			return errorResponse(w, x.RequestID, kmsapi.Errorf(kmsapi.KMSInternalException,
+			return errorResponse(w, e.RequestID, kmsapi.Errorf(kmsapi.KMSInternalException,
 				"Node %s did not finish the request in time; it is unknown whether the request was executed.",
 				b.name))
 		case errors.Is(err, syscall.ETIMEDOUT): // TCP has given up one connection; a new one may reach the same node
@@ -226,9 +226,9 @@ func (g *Gateway) stickyInterval(r *http.Request) time.Duration {
 // The caller must have entered g.gate, which keeps requests and resets apart.
 // If abandon is not nil, it can end the wait for the response early.
 func (g *Gateway) attempt(
-	x *exchange, b *backend, abandon func() bool, directive inject.Directive, resp *response,
+	e *exchange, b *backend, abandon func() bool, directive inject.Directive, resp *response,
 ) (outcome string, err error) {
-	r := x.r
+	r := e.r
 	ctx, span := trace.Start(r.Context(), "pass to node")
 	span.SetString("meridian.node", b.name)
 	defer func() { span.End(err) }()
@@ -236,22 +236,22 @@ func (g *Gateway) attempt(
 		return unsent, errors.New("the request target is not an absolute path")
 	}
 	// One header carries the directive and the request ID, by which the Region recognizes a retry at another node.
-	extraHeader := http.Header{forward.RequestIDHeader: directive.Header(x.RequestID)}
+	extraHeader := http.Header{forward.RequestIDHeader: directive.Header(e.RequestID)}
 	if span.Recording() {
 		trace.Inject(ctx, extraHeader)
 	}
-	if !x.readOnly() {
+	if !e.readOnly() {
 		// A write waits for the Raft log. Meanwhile, let another request have its slot in the concurrency limit.
 		httpserver.ReleaseSlot(ctx)
 	}
-	timeout := g.timeoutOf(x)
+	timeout := g.timeoutOf(e)
 	// A request to a busy node keeps its place in that node's queues. A retry would start again at their end.
 	renewal := forward.Renewal{
 		Until:   time.Now().Add(g.timing.keygenTimeout), // the longest that a node takes
 		Alive:   func() bool { return b.respondedWithin(g.timing.attemptTimeout / 2) },
 		Abandon: abandon,
 	}
-	sent, err := b.conns.ExchangeRenewing(ctx, timeout, renewal, r, x.Body, extraHeader, (*forward.Response)(resp))
+	sent, err := b.conns.ExchangeRenewing(ctx, timeout, renewal, r, e.Body, extraHeader, (*forward.Response)(resp))
 	switch {
 	case !sent:
 		return unsent, err
@@ -265,8 +265,8 @@ func (g *Gateway) attempt(
 }
 
 // timeoutOf returns how long a node may take to respond to a request.
-func (g *Gateway) timeoutOf(x *exchange) time.Duration {
-	if region.MayTakeLong(x.Operation, x.Body) { // such as generating an RSA key
+func (g *Gateway) timeoutOf(e *exchange) time.Duration {
+	if region.MayTakeLong(e.Operation, e.Body) { // such as generating an RSA key
 		return g.timing.keygenTimeout
 	}
 	return g.timing.attemptTimeout
@@ -280,19 +280,19 @@ func isTimeout(err error) bool {
 // queryNodes sends the request to the ready nodes of pools, until one responds. The directive must prevent
 // the request's execution. ask does not wait for a node to become ready, and returns a zero Status if
 // none responds.
-func (g *Gateway) queryNodes(x *exchange, directive inject.Directive, timeout time.Duration, pools ...*pool) response {
-	r := x.r
-	directive.Via = x.via
+func (g *Gateway) queryNodes(e *exchange, directive inject.Directive, timeout time.Duration, pools ...*pool) response {
+	r := e.r
+	directive.Via = e.via
 	if directive.DryRun {
 		r = r.WithContext(r.Context())
 		r.URL = &url.URL{Path: inject.DryRunPath, RawQuery: r.URL.RawQuery}
 	}
-	extraHeader := http.Header{forward.RequestIDHeader: directive.Header(x.RequestID)}
+	extraHeader := http.Header{forward.RequestIDHeader: directive.Header(e.RequestID)}
 	for _, p := range pools {
 		var tried []*backend
 		for b := p.pick(nil, 0); b != nil; b = p.pick(tried, 0) {
 			resp := forward.Response{Header: http.Header{}}
-			if _, err := b.conns.Exchange(r.Context(), timeout, r, x.Body, extraHeader, &resp); err == nil {
+			if _, err := b.conns.Exchange(r.Context(), timeout, r, e.Body, extraHeader, &resp); err == nil {
 				return response(resp)
 			}
 			tried = append(tried, b)

@@ -21,47 +21,47 @@ import (
 //
 // As at AWS, a signature must be for the Region in the host name. In drop-in mode it need not, because LocalStack's
 // clients use one such URL for all Regions.
-func (g *Gateway) route(x *exchange, portRegion string) (*pool, *kmsapi.Error) {
-	r := x.r
+func (g *Gateway) route(e *exchange, portRegion string) (*pool, *kmsapi.Error) {
+	r := e.r
 	if path := r.Header.Get(sigv4.SignedPathHeader); path != "" { // only servePinned sets it
-		return g.routePinned(x, path)
+		return g.routePinned(e, path)
 	}
 	host := g.regionOfHost(r.Host)
-	if g.isSignedForOtherHost(x) {
+	if g.isSignedForOtherHost(e) {
 		return nil, kmsapi.Errorf(kmsapi.InvalidSignatureException,
-			"Credential should be scoped to a valid region, not %.64q: the host name is for %s.", x.signedRegion, host)
+			"Credential should be scoped to a valid region, not %.64q: the host name is for %s.", e.signedRegion, host)
 	}
-	if region := cmp.Or(portRegion, x.signedRegion); region != "" {
-		return g.poolForRequest(x, region)
+	if region := cmp.Or(portRegion, e.signedRegion); region != "" {
+		return g.poolForRequest(e, region)
 	}
 	acceptsUnsigned := g.unsignedRegion != ""
 	switch {
 	case g.pool(host) != nil:
-		return g.poolForRequest(x, host)
+		return g.poolForRequest(e, host)
 	case sts.Matches(r): // AssumeRoleWithWebIdentity is unsigned, and any Region can serve it
 		return g.anyReadyPool(r.Context(), g.unsignedRegion), nil
 	case acceptsUnsigned && host != "": // another Region must not stand in, because this one may run later
-		return g.poolForRequest(x, host)
+		return g.poolForRequest(e, host)
 	case acceptsUnsigned && slices.Contains(g.file.Names(), g.unsignedRegion):
-		return g.poolForRequest(x, g.unsignedRegion)
+		return g.poolForRequest(e, g.unsignedRegion)
 	case !acceptsUnsigned && !hasSignature(r):
 		return nil, kmsapi.Errorf(kmsapi.MissingAuthenticationTokenException, "Missing Authentication Token")
 	}
 	// Either the cluster lacks the Region configured for unsigned requests, or the signature is malformed, for
 	// which any node returns the proper error.
-	return g.poolForRequest(x, g.file.Regions[0].Name)
+	return g.poolForRequest(e, g.file.Regions[0].Name)
 }
 
 // poolForRequest returns the node pool of the Region that a request is for, or the API error for a Region that
 // is not running.
-func (g *Gateway) poolForRequest(x *exchange, region string) (*pool, *kmsapi.Error) {
+func (g *Gateway) poolForRequest(e *exchange, region string) (*pool, *kmsapi.Error) {
 	if p := g.pool(region); p != nil {
 		return p, nil
 	}
-	if x.forSTS && region == sts.GlobalRegion {
+	if e.forSTS && region == sts.GlobalRegion {
 		// Clients of the global STS endpoint sign for a fixed Region, which the cluster may lack.
 		const noPreference = ""
-		return g.anyReadyPool(x.r.Context(), noPreference), nil
+		return g.anyReadyPool(e.r.Context(), noPreference), nil
 	}
 	startsOnDemand := g.startRegions != nil // any AWS Region is started when a request first needs it
 	if startsOnDemand && awsregion.Exists(region) {
@@ -101,12 +101,12 @@ func hasSignature(r *http.Request) bool {
 
 // isSignedForOtherHost reports whether a request must be rejected because its signature and its host name are for
 // different Regions.
-func (g *Gateway) isSignedForOtherHost(x *exchange) bool {
-	if g.file.DropIn || x.signedRegion == "" || (x.forSTS && x.signedRegion == sts.GlobalRegion) {
+func (g *Gateway) isSignedForOtherHost(e *exchange) bool {
+	if g.file.DropIn || e.signedRegion == "" || (e.forSTS && e.signedRegion == sts.GlobalRegion) {
 		return false
 	}
-	host := g.regionOfHost(x.r.Host)
-	return host != "" && host != x.signedRegion
+	host := g.regionOfHost(e.r.Host)
+	return host != "" && host != e.signedRegion
 }
 
 // regionOfHost returns the Region of AWS or of this cluster that a host name is for. It returns "" for any other name,

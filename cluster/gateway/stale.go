@@ -17,35 +17,35 @@ func (g *Gateway) EventualConsistency() *eventual.Switch { return g.eventual }
 
 // forwardStale serves a request that matches stale-read fault rules. It serves an earlier state for
 // the first rule that would change the response and whose skip, count and probability let it fire.
-func (g *Gateway) forwardStale(x *exchange, matches []rules.Hit) response {
-	alternatives, _ := g.probe(x) // if the probe fails, the request itself reports the cause
+func (g *Gateway) forwardStale(e *exchange, matches []rules.Hit) response {
+	alternatives, _ := g.probe(e) // if the probe fails, the request itself reports the cause
 	for _, hit := range matches {
 		i := slices.IndexFunc(alternatives, func(a stale.Alternative) bool {
 			hasCause := hit.Rule.After == "" || slices.Contains(a.Causes, hit.Rule.After)
 			hasError := hit.Rule.Error == "" || hit.Rule.Error == a.Error
 			return hasCause && hasError
 		})
-		if i >= 0 && g.rules.Fire(hit, &x.Request) {
-			x.staleRule = hit.Rule.ID
-			return g.forward(x, inject.Directive{Before: alternatives[i].Before})
+		if i >= 0 && g.rules.Fire(hit, &e.Request) {
+			e.staleRule = hit.Rule.ID
+			return g.forward(e, inject.Directive{Before: alternatives[i].Before})
 		}
 	}
-	return g.forwardLagged(x)
+	return g.forwardLagged(e)
 }
 
 // forwardLagged serves a request from a randomly lagging state if simulated eventual consistency is
 // on, and normally otherwise.
-func (g *Gateway) forwardLagged(x *exchange) response {
-	return g.forward(x, inject.Directive{Lag: g.eventual.NextLag()})
+func (g *Gateway) forwardLagged(e *exchange) response {
+	return g.forward(e, inject.Directive{Lag: g.eventual.NextLag()})
 }
 
 // probe asks a node which responses the request would have received at earlier log positions. It
 // has no side effects.
-func (g *Gateway) probe(x *exchange) (alternatives []stale.Alternative, err error) {
+func (g *Gateway) probe(e *exchange) (alternatives []stale.Alternative, err error) {
 	if !g.file.AllowsStaleReads() {
 		return nil, eventual.ErrNotAllowed
 	}
-	resp := g.proxy(scratchWriter{header: http.Header{}}, x, inject.Directive{Probe: true})
+	resp := g.proxy(scratchWriter{header: http.Header{}}, e, inject.Directive{Probe: true})
 	if resp.Status != http.StatusOK {
 		return nil, fmt.Errorf("ask the node how earlier states would respond (simulated stale read): status %d: "+
 			"%.200s", resp.Status, resp.Body)

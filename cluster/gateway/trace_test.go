@@ -78,8 +78,8 @@ func newTraced(t *testing.T) *traced {
 
 // traceOf returns the spans of the first trace that contains a span called name, and their IDs
 // keyed by "child < parent" name pairs.
-func (w *traced) traceOf(name string) (spans tracetest.SpanStubs, edges map[string]string) {
-	all := w.spans.GetSpans()
+func (tr *traced) traceOf(name string) (spans tracetest.SpanStubs, edges map[string]string) {
+	all := tr.spans.GetSpans()
 	at := slices.IndexFunc(all, func(s tracetest.SpanStub) bool { return s.Name == name })
 	if at < 0 {
 		return nil, nil

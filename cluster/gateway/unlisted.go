@@ -19,7 +19,7 @@ import (
 func (g *Gateway) UnlistedFailures() *rules.UnlistedFailures { return &g.unlisted }
 
 // logSTSFailure notes a request if resp is an error of STS, which can be in XML or JSON.
-func (g *Gateway) logSTSFailure(x *exchange, resp response) {
+func (g *Gateway) logSTSFailure(e *exchange, resp response) {
 	if resp.Status < http.StatusBadRequest {
 		return
 	}
@@ -37,38 +37,38 @@ func (g *Gateway) logSTSFailure(x *exchange, resp response) {
 	if !slices.Contains(quotesNoSecret, apiErr.Code) {
 		apiErr.Message = ""
 	}
-	g.logUnlisted(x, resp, apiErr)
+	g.logUnlisted(e, resp, apiErr)
 }
 
 // logUnknownOperation notes a request that names no operation.
-func (g *Gateway) logUnknownOperation(x *exchange, resp response) {
+func (g *Gateway) logUnknownOperation(e *exchange, resp response) {
 	if apiErr := kmsapi.ParseError(resp.Status, resp.Body); apiErr != nil {
-		g.logUnlisted(x, resp, &kmsapi.Error{Code: apiErr.Code})
+		g.logUnlisted(e, resp, &kmsapi.Error{Code: apiErr.Code})
 	}
 }
 
 // logUnlisted notes a failure that the request log omits, unless the request is a browser's for a page or an icon.
-func (g *Gateway) logUnlisted(x *exchange, resp response, apiErr *kmsapi.Error) {
-	if x.r.Method != http.MethodPost && x.Operation != rules.STS {
+func (g *Gateway) logUnlisted(e *exchange, resp response, apiErr *kmsapi.Error) {
+	if e.r.Method != http.MethodPost && e.Operation != rules.STS {
 		return
 	}
-	region, operation := x.signedRegion, cmp.Or(x.Operation, "An unknown operation")
-	if x.pool != nil {
-		region = x.pool.region
+	region, operation := e.signedRegion, cmp.Or(e.Operation, "An unknown operation")
+	if e.pool != nil {
+		region = e.pool.region
 	}
-	if x.forSTS {
+	if e.forSTS {
 		operation = rules.STS
 	}
 	call := rules.Call{ // Sprintf also copies what points into the request
-		Time:      x.start.UTC(),
+		Time:      e.start.UTC(),
 		Region:    fmt.Sprintf("%.64s", region),
-		AccessKey: fmt.Sprintf("%.128s", x.LoggedAccessKey()),
+		AccessKey: fmt.Sprintf("%.128s", e.LoggedAccessKey()),
 		Operation: operation,
 		Status:    resp.Status,
 		Error:     apiErr.Code,
 		Message:   fmt.Sprintf("%.500s", apiErr.Message),
 		RequestID: strings.Clone(resp.Header.Get(awsjson.RequestIDHeader)),
-		LatencyMs: float64(time.Since(x.start).Microseconds()) / 1000,
+		LatencyMs: float64(time.Since(e.start).Microseconds()) / 1000,
 	}
 	g.unlisted.Append(call, g.calls.Last())
 }

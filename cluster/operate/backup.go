@@ -39,20 +39,20 @@ type BackupInfo struct {
 	Sealed bool `json:"sealed,omitempty"`
 }
 
-func backupInfo(b backup.Info) BackupInfo {
+func backupInfo(info backup.Info) BackupInfo {
 	return BackupInfo{
-		File:      b.File,
-		ClusterID: b.ClusterID,
-		Region:    b.Region,
-		Node:      b.Node,
-		Life:      b.Life,
-		Seq:       b.Seq,
-		Time:      b.Time,
-		Digest:    b.Digest,
-		Chain:     b.Chain,
-		Bytes:     b.Bytes,
-		Keyring:   b.Keyring,
-		Sealed:    b.Sealed(),
+		File:      info.File,
+		ClusterID: info.ClusterID,
+		Region:    info.Region,
+		Node:      info.Node,
+		Life:      info.Life,
+		Seq:       info.Seq,
+		Time:      info.Time,
+		Digest:    info.Digest,
+		Chain:     info.Chain,
+		Bytes:     info.Bytes,
+		Keyring:   info.Keyring,
+		Sealed:    info.Sealed(),
 	}
 }
 

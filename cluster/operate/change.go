@@ -257,22 +257,22 @@ type change struct {
 // optionChanges returns the changes that o makes to cluster.json alone.
 func (c *Cluster) optionChanges(o Options, running bool) []change {
 	return []change{
-		{"--consistency", func(f *layout.Cluster) error {
-			f.Consistency = cmp.Or(o.Consistency, f.Consistency)
+		{"--consistency", func(cluster *layout.Cluster) error {
+			cluster.Consistency = cmp.Or(o.Consistency, cluster.Consistency)
 			return nil
 		}},
 		{"--log-format or --log-level", o.Logging.apply},
 		{"--election-timeout", applyElectionTimeout(o.ElectionTimeout)},
-		{"--allow-stale-reads or --eventual-consistency", func(f *layout.Cluster) error {
+		{"--allow-stale-reads or --eventual-consistency", func(cluster *layout.Cluster) error {
 			if !running {
-				settings.Restart(f)
+				settings.Restart(cluster)
 			}
 			if o.StaleReads != (layout.StaleReads{}) {
-				f.StaleReads = o.StaleReads
+				cluster.StaleReads = o.StaleReads
 			}
 			return nil
 		}},
-		{"--port", func(f *layout.Cluster) error { return c.movePorts(f, o.Port) }},
+		{"--port", func(cluster *layout.Cluster) error { return c.movePorts(cluster, o.Port) }},
 		{"--listen, --listen-peers, --tls-certificate or --public-credentials", o.Access.apply},
 		{"--keep-events or --event-archive", o.Retention.apply},
 		{"--authorization, --explain or --grant-delay", o.Decisions.apply},
@@ -280,14 +280,14 @@ func (c *Cluster) optionChanges(o Options, running bool) []change {
 	}
 }
 
-// applyChanges applies changes to f. If the cluster is running, it rejects those that need a restart.
-func applyChanges(f *layout.Cluster, changes []change, running bool) error {
+// applyChanges applies changes to c. If the cluster is running, it rejects those that need a restart.
+func applyChanges(c *layout.Cluster, changes []change, running bool) error {
 	for _, ch := range changes {
-		before := *f
-		if err := ch.apply(f); err != nil {
+		before := *c
+		if err := ch.apply(c); err != nil {
 			return err
 		}
-		if running && ch.flags != "" && !reflect.DeepEqual(&before, f) {
+		if running && ch.flags != "" && !reflect.DeepEqual(&before, c) {
 			return fmt.Errorf("%w: the cluster is running; stop it with `meridian down` to change %s",
 				ErrUsage, ch.flags)
 		}
@@ -301,7 +301,7 @@ func (c *Cluster) storeChanges(running func() bool, changes ...change) error {
 	if err := applyChanges(&next, changes, false); err != nil || reflect.DeepEqual(&next, c.snapshot()) {
 		return err
 	}
-	return c.update(func(f *layout.Cluster) error { return applyChanges(f, changes, running()) })
+	return c.update(func(cluster *layout.Cluster) error { return applyChanges(cluster, changes, running()) })
 }
 
 // settingsFile is a file in the data directory that nodes read at startup.

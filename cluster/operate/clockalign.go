@@ -28,7 +28,7 @@ func (c *Cluster) checkAligns(ctx context.Context, clocks []adminapi.Clock, base
 	var jumps []string
 	for _, region := range c.snapshot().Names() {
 		own := base
-		if i := slices.IndexFunc(clocks, func(k adminapi.Clock) bool { return k.Region == region }); i >= 0 {
+		if i := slices.IndexFunc(clocks, func(clock adminapi.Clock) bool { return clock.Region == region }); i >= 0 {
 			own = max(own, clocks[i].OffsetMillis)
 		}
 		jumps = append(jumps, region+" by "+formatMillis(latest.OffsetMillis-own))

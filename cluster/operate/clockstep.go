@@ -151,11 +151,11 @@ func nextOffset(clocks []adminapi.Clock, target int64) int64 {
 
 // dueOffset returns the clock offset of a Region's next scheduled work in milliseconds, rounded up
 // to whole seconds. ok is false if nothing is scheduled.
-func dueOffset(k adminapi.Clock) (offset int64, ok bool) {
-	if k.Next == nil {
+func dueOffset(c adminapi.Clock) (offset int64, ok bool) {
+	if c.Next == nil {
 		return 0, false
 	}
-	ms := k.OffsetMillis + k.Next.AtMillis - k.TimeMillis
+	ms := c.OffsetMillis + c.Next.AtMillis - c.TimeMillis
 	return (ms + 999) / 1000 * 1000, true
 }
 

@@ -38,8 +38,8 @@ func TestAdvanceClock(t *testing.T) {
 		advance := func(d time.Duration, want ...string) {
 			t.Helper()
 			var due []string
-			must(t, c.AdvanceClock(ctx, d, func(f view.DueEvent) error {
-				due = append(due, f.Region+" "+f.Event)
+			must(t, c.AdvanceClock(ctx, d, func(e view.DueEvent) error {
+				due = append(due, e.Region+" "+e.Event)
 				return nil
 			}))
 			if !slices.Equal(due, want) {

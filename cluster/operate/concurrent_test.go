@@ -24,7 +24,7 @@ func TestConcurrentUpdates(t *testing.T) {
 	var writers errgroup.Group
 	for range updates {
 		writers.Go(func() error {
-			return c.update(func(f *layout.Cluster) error { f.ClockOffsetSeconds++; return nil })
+			return c.update(func(cluster *layout.Cluster) error { cluster.ClockOffsetSeconds++; return nil })
 		})
 		writers.Go(func() error {
 			_, err := c.reload()

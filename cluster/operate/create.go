@@ -344,24 +344,24 @@ const (
 	onDemandRegions = true
 )
 
-// planRegions appends the named Regions to the layout f. If onDemand is set, it skips on-demand
+// planRegions appends the named Regions to the layout c. If onDemand is set, it skips on-demand
 // Regions that exist.
-func planRegions(f *layout.Cluster, names []string, hosts map[string]string, onDemand bool) error {
-	nodes := len(f.Regions[0].Voters())
+func planRegions(c *layout.Cluster, names []string, hosts map[string]string, onDemand bool) error {
+	nodes := len(c.Regions[0].Voters())
 	if onDemand {
 		nodes = 1
 	}
-	f.Regions = slices.Clone(f.Regions) // shallow copies of f share the slice
+	c.Regions = slices.Clone(c.Regions) // shallow copies of c share the slice
 	for _, name := range names {
-		if r, ok := f.Region(name); ok && onDemand && r.OnDemand {
+		if r, ok := c.Region(name); ok && onDemand && r.OnDemand {
 			continue
 		}
-		r := planRegion(f, name, freePort(f), nodes, hosts)
+		r := planRegion(c, name, freePort(c), nodes, hosts)
 		r.OnDemand = onDemand
-		replaceOmitted(f, &r)
-		f.Regions = append(f.Regions, r)
+		replaceOmitted(c, &r)
+		c.Regions = append(c.Regions, r)
 	}
-	if err := f.Validate(); err != nil {
+	if err := c.Validate(); err != nil {
 		return fmt.Errorf("%w: %w", ErrUsage, err)
 	}
 	return nil

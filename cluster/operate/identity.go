@@ -37,33 +37,33 @@ func (c *Cluster) IdentitySource() (string, error) {
 }
 
 // changeIdentity copies an identity file into the data directory and records its source path.
-// Running nodes pick up the change by polling. A nil f is a no-op.
-func (c *Cluster) changeIdentity(f *Identity) error {
-	if f == nil {
+// Running nodes pick up the change by polling. A nil id is a no-op.
+func (c *Cluster) changeIdentity(id *Identity) error {
+	if id == nil {
 		return nil
 	}
-	return c.update(func(file *layout.Cluster) error { return c.replaceIdentity(f, file) })
+	return c.update(func(file *layout.Cluster) error { return c.replaceIdentity(id, file) })
 }
 
-// replaceIdentity applies f with its own shares.
-func (c *Cluster) replaceIdentity(f *Identity, file *layout.Cluster) error {
+// replaceIdentity applies id with its own shares.
+func (c *Cluster) replaceIdentity(id *Identity, file *layout.Cluster) error {
 	if c.hasEditedShares() {
-		c.Note("the shares in %s replace those of `meridian share`", f.Path)
+		c.Note("the shares in %s replace those of `meridian share`", id.Path)
 	}
-	return f.apply(c.Dir, file)
+	return id.apply(c.Dir, file)
 }
 
 // reloadIdentity is like replaceIdentity, but keeps the accounts that are mirrored from another emulator's IAM, and
-// the shares if f says so. Without those accounts, drop-in mode would take their users for the root user.
-func (c *Cluster) reloadIdentity(f Identity, file *layout.Cluster) (err error) {
+// the shares if id says so. Without those accounts, drop-in mode would take their users for the root user.
+func (c *Cluster) reloadIdentity(id Identity, file *layout.Cluster) (err error) {
 	stored, _, _ := c.readIdentity() // an invalid copy has nothing to keep, and a reload is its repair
-	if f.Text, err = identity.WithMirrored(f.Text, stored); err != nil {
+	if id.Text, err = identity.WithMirrored(id.Text, stored); err != nil {
 		return fmt.Errorf("cannot keep the mirrored accounts: %w", err)
 	}
-	if !f.KeepShares || !c.hasEditedShares() {
-		return c.replaceIdentity(&f, file)
+	if !id.KeepShares || !c.hasEditedShares() {
+		return c.replaceIdentity(&id, file)
 	}
-	if err := c.mergeShares(f.Text); err != nil {
+	if err := c.mergeShares(id.Text); err != nil {
 		return fmt.Errorf("cannot keep the shares: %w\nEnd them with `meridian share --end`, or pass FILE to "+
 			"replace them all", err)
 	}
@@ -72,11 +72,11 @@ func (c *Cluster) reloadIdentity(f Identity, file *layout.Cluster) (err error) {
 
 // apply writes the identity file with mode 0600, because it contains secrets, and records its
 // source path in file.
-func (f *Identity) apply(d layout.Dir, file *layout.Cluster) (err error) {
-	if file.Identity, err = filepath.Abs(f.Path); err != nil {
+func (id *Identity) apply(d layout.Dir, file *layout.Cluster) (err error) {
+	if file.Identity, err = filepath.Abs(id.Path); err != nil {
 		return err
 	}
-	if err := layout.WriteText(d.IdentityFile(), f.Text, 0o600); err != nil {
+	if err := layout.WriteText(d.IdentityFile(), id.Text, 0o600); err != nil {
 		return err
 	}
 	return writeText(d.SourceShares(), nil)
@@ -89,12 +89,12 @@ type NodeIdentity struct {
 	Error  string `json:"error,omitempty"` // why the reload failed or the node did not respond
 }
 
-// ReloadIdentity installs f as the identity file, which defines the cluster's accounts and credentials. It makes
-// all running nodes reload that file, in parallel, and returns each node's result. If f is nil, the nodes reload
+// ReloadIdentity installs id as the identity file, which defines the cluster's accounts and credentials. It makes
+// all running nodes reload that file, in parallel, and returns each node's result. If id is nil, the nodes reload
 // the stored file.
-func (c *Cluster) ReloadIdentity(ctx context.Context, f *Identity) ([]NodeIdentity, error) {
-	if f != nil {
-		if err := c.update(func(file *layout.Cluster) error { return c.reloadIdentity(*f, file) }); err != nil {
+func (c *Cluster) ReloadIdentity(ctx context.Context, id *Identity) ([]NodeIdentity, error) {
+	if id != nil {
+		if err := c.update(func(file *layout.Cluster) error { return c.reloadIdentity(*id, file) }); err != nil {
 			return nil, err
 		}
 	}

@@ -161,30 +161,30 @@ type remoteMachine struct {
 }
 
 // join joins the cluster with an empty disk and starts the assigned node.
-func (g *remoteMachine) join(token trust.Token) (name, id string) {
-	g.t.Helper()
-	req := membership.JoinRequest{Region: east, Host: "127.0.0.1", Network: g.coordinator.Machines.Net.Host()}
-	ctx, cancel := context.WithTimeout(g.t.Context(), 10*time.Second)
+func (m *remoteMachine) join(token trust.Token) (name, id string) {
+	m.t.Helper()
+	req := membership.JoinRequest{Region: east, Host: "127.0.0.1", Network: m.coordinator.Machines.Net.Host()}
+	ctx, cancel := context.WithTimeout(m.t.Context(), 10*time.Second)
 	defer cancel()
-	d, name, err := membership.JoinWithRetry(ctx, filepath.Join(nodetest.TempDir(g.t), "there"), token, req, g.t.Logf)
+	d, name, err := membership.JoinWithRetry(ctx, filepath.Join(nodetest.TempDir(m.t), "there"), token, req, m.t.Logf)
 	if err != nil {
-		g.t.Logf("join failed: %v", err)
+		m.t.Logf("join failed: %v", err)
 		return "", ""
 	}
-	on, err := g.coordinator.Machines.OnSameNetwork(d, "").Start(name)
-	must(g.t, err)
-	config, err := node.Load(d, name, on.Machine, nodetest.Log(g.t))
-	must(g.t, err)
-	config.Fatal = func(err error) { g.t.Error(err) }
-	g.node, err = node.Start(config)
-	must(g.t, err)
+	on, err := m.coordinator.Machines.OnSameNetwork(d, "").Start(name)
+	must(m.t, err)
+	config, err := node.Load(d, name, on.Machine, nodetest.Log(m.t))
+	must(m.t, err)
+	config.Fatal = func(err error) { m.t.Error(err) }
+	m.node, err = node.Start(config)
+	must(m.t, err)
 	return name, config.Node.ID
 }
 
-func (g *remoteMachine) lose() {
-	if g.node != nil {
-		g.node.Close()
-		g.node = nil
+func (m *remoteMachine) lose() {
+	if m.node != nil {
+		m.node.Close()
+		m.node = nil
 	}
 }
 

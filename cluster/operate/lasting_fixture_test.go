@@ -67,70 +67,70 @@ func withFaultyRegion(t *testing.T, o operate.Options, test func(*testing.T, *fa
 }
 
 // do runs steps that are separated by semicolons, such as "cut L A; wait 2s; kill B".
-func (c *faultyRegion) do(steps string) {
+func (f *faultyRegion) do(steps string) {
 	for step := range strings.SplitSeq(steps, ";") {
 		if words := strings.Fields(step); len(words) > 0 {
-			must(c.t, c.step(append(words, "", "")))
+			must(f.t, f.step(append(words, "", "")))
 		}
 	}
 }
 
-func (c *faultyRegion) step(words []string) error {
-	ctx := c.t.Context()
-	a, b := c.names[words[1]], c.names[words[2]]
+func (f *faultyRegion) step(words []string) error {
+	ctx := f.t.Context()
+	a, b := f.names[words[1]], f.names[words[2]]
 	duration := func(i int) time.Duration {
 		d, err := time.ParseDuration(words[i])
-		must(c.t, err)
+		must(f.t, err)
 		return d
 	}
 	switch words[0] {
 	case "cut":
-		return c.AddFaults(ctx, fault.Rule{Kind: fault.Partition, A: a, B: b})
+		return f.AddFaults(ctx, fault.Rule{Kind: fault.Partition, A: a, B: b})
 	case "oneway": // a cannot connect to b
-		return c.AddFaults(ctx, fault.Rule{Kind: fault.Partition, A: a, B: b, OneWay: true})
+		return f.AddFaults(ctx, fault.Rule{Kind: fault.Partition, A: a, B: b, OneWay: true})
 	case "delay": // in each direction
-		return c.AddFaults(ctx, fault.Rule{Kind: fault.Delay, A: a, B: b, Latency: duration(3)})
+		return f.AddFaults(ctx, fault.Rule{Kind: fault.Delay, A: a, B: b, Latency: duration(3)})
 	case "jitter": // a delay of up to twice the duration
-		return c.AddFaults(ctx, fault.Rule{Kind: fault.Delay, A: a, B: b, Latency: duration(3), Jitter: duration(3)})
+		return f.AddFaults(ctx, fault.Rule{Kind: fault.Delay, A: a, B: b, Latency: duration(3), Jitter: duration(3)})
 	case "drop":
 		p, err := strconv.ParseFloat(words[3], 64)
-		must(c.t, err)
-		return c.AddFaults(ctx, fault.Rule{Kind: fault.Drop, A: a, B: b, P: p})
+		must(f.t, err)
+		return f.AddFaults(ctx, fault.Rule{Kind: fault.Drop, A: a, B: b, P: p})
 	case "disk":
-		slowDown(c.Cluster, "", duration(2), a)
-		c.t.Cleanup(func() { c.Machines.SetDisk(a, nil) })
+		slowDown(f.Cluster, "", duration(2), a)
+		f.t.Cleanup(func() { f.Machines.SetDisk(a, nil) })
 	case "hide": // from the gateway, and from commands, so no network fault can follow
-		n, _ := c.File.Node(a)
-		c.hidden = c.hidden.With(fault.Rule{Kind: fault.Partition, A: "gateway", B: n.Internal}, time.Now())
-		return c.gateway.Set(c.hidden)
+		n, _ := f.File.Node(a)
+		f.hidden = f.hidden.With(fault.Rule{Kind: fault.Partition, A: "gateway", B: n.Internal}, time.Now())
+		return f.gateway.Set(f.hidden)
 	case "heal":
-		c.hidden = c.hidden.Without("", "", time.Now())
-		must(c.t, c.gateway.Set(c.hidden))
-		return c.Heal(ctx, a, b)
+		f.hidden = f.hidden.Without("", "", time.Now())
+		must(f.t, f.gateway.Set(f.hidden))
+		return f.Heal(ctx, a, b)
 	case "replica": // adds a read replica, and names it
 		const readReplica = true
 		name := east + "/9"
-		c.names[words[1]] = name
-		return second(c.Add(ctx, name, readReplica))
+		f.names[words[1]] = name
+		return second(f.Add(ctx, name, readReplica))
 	case "kill":
-		return c.Kill(ctx, a)
+		return f.Kill(ctx, a)
 	case "restart":
-		must(c.t, c.Kill(ctx, a))
+		must(f.t, f.Kill(ctx, a))
 		time.Sleep(time.Second)
 		ctx, cancel := context.WithTimeout(ctx, time.Second)
 		defer cancel()
-		_ = c.Start(ctx, a) // the node may never become ready
+		_ = f.Start(ctx, a) // the node may never become ready
 	case "wait":
 		time.Sleep(duration(1))
 	default:
-		c.t.Fatalf("unknown step %q", words[0])
+		f.t.Fatalf("unknown step %q", words[0])
 	}
 	return nil
 }
 
 // term returns the highest Raft term of a node that is not hidden.
-func (c *faultyRegion) term() (term uint64) {
-	for _, s := range c.Client().Statuses(c.t.Context(), &c.File.Regions[0]) {
+func (f *faultyRegion) term() (term uint64) {
+	for _, s := range f.Client().Statuses(f.t.Context(), &f.File.Regions[0]) {
 		term = max(term, s.Term)
 	}
 	return term
@@ -138,15 +138,15 @@ func (c *faultyRegion) term() (term uint64) {
 
 // probe creates an alias through the gateway, and then encrypts with it, without retries. It fails the test if the
 // read is stale.
-func (c *faultyRegion) probe(ctx context.Context) error {
-	user := c.KMS(east).Trying(1)
+func (f *faultyRegion) probe(ctx context.Context) error {
+	user := f.KMS(east).Trying(1)
 	alias := "alias/" + strconv.FormatInt(time.Now().UnixNano(), 10)
-	if _, err := user.CreateAlias(ctx, &kms.CreateAliasInput{AliasName: &alias, TargetKeyId: &c.key}); err != nil {
+	if _, err := user.CreateAlias(ctx, &kms.CreateAliasInput{AliasName: &alias, TargetKeyId: &f.key}); err != nil {
 		return err
 	}
 	_, err := user.Encrypt(ctx, &kms.EncryptInput{KeyId: &alias, Plaintext: []byte("x")})
 	if _, stale := errors.AsType[*types.NotFoundException](err); stale {
-		c.t.Errorf("stale read: %v", err)
+		f.t.Errorf("stale read: %v", err)
 	}
 	return err
 }
@@ -160,7 +160,7 @@ const (
 
 // awaitService starts probes at a fixed pace until steadyProbes in a row have succeeded, the first of which must start
 // within limit. It returns their durations in ascending order.
-func (c *faultyRegion) awaitService(limit time.Duration) []time.Duration {
+func (f *faultyRegion) awaitService(limit time.Duration) []time.Duration {
 	type result struct {
 		start time.Time
 		took  time.Duration
@@ -168,7 +168,7 @@ func (c *faultyRegion) awaitService(limit time.Duration) []time.Duration {
 	}
 	var wg sync.WaitGroup
 	defer wg.Wait()
-	ctx, stop := context.WithCancel(c.t.Context())
+	ctx, stop := context.WithCancel(f.t.Context())
 	defer stop()
 	began := time.Now()
 	started := make(chan chan result, 2*probeTimeout/probeInterval)
@@ -180,7 +180,7 @@ func (c *faultyRegion) awaitService(limit time.Duration) []time.Duration {
 				ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 				defer cancel()
 				start := time.Now()
-				err := c.probe(ctx)
+				err := f.probe(ctx)
 				done <- result{start, time.Since(start), err}
 			})
 			time.Sleep(probeInterval)
@@ -199,11 +199,11 @@ func (c *faultyRegion) awaitService(limit time.Duration) []time.Duration {
 		steady = nil
 		outage = r.start.Sub(began)
 		if outage > limit {
-			c.t.Fatalf("a request failed %v after the fault, want none after %v: %v", outage, limit, r.err)
+			f.t.Fatalf("a request failed %v after the fault, want none after %v: %v", outage, limit, r.err)
 		}
 	}
 	slices.Sort(steady)
-	c.t.Logf("served after %v; probes took %v in the median, and up to %v",
+	f.t.Logf("served after %v; probes took %v in the median, and up to %v",
 		outage, steady[steadyProbes/2], slices.Max(steady))
 	return steady
 }

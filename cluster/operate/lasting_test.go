@@ -37,11 +37,11 @@ func (k lastingKind) run(t *testing.T, test func(*testing.T, *faultyRegion)) {
 				sizetest.Slow(t)
 			}
 			o := operate.Options{Nodes: k.nodes, ElectionTimeout: k.election}
-			withFaultyRegion(t, o, func(t *testing.T, c *faultyRegion) {
-				before := c.term()
-				c.do(steps)
-				test(t, c)
-				terms := c.term() - before
+			withFaultyRegion(t, o, func(t *testing.T, f *faultyRegion) {
+				before := f.term()
+				f.do(steps)
+				test(t, f)
+				terms := f.term() - before
 				t.Logf("%d new terms", terms)
 				if terms > k.terms {
 					t.Errorf("got %d new terms, want at most %d", terms, k.terms)
@@ -194,17 +194,17 @@ var healthyMajorities = []lastingKind{
 func TestLastingFaultsBesideHealthyMajority(t *testing.T) {
 	sizetest.Slow(t)
 	for _, k := range healthyMajorities {
-		k.run(t, func(t *testing.T, c *faultyRegion) {
+		k.run(t, func(t *testing.T, f *faultyRegion) {
 			limit := 30 * time.Second
 			if k.election > 0 {
 				limit = time.Minute
 			}
-			c.awaitService(limit)
+			f.awaitService(limit)
 			if k.latency == 0 {
 				return
 			}
 			// The first probes waited for the slow node's last lease.
-			if took := slices.Max(c.awaitService(0)); took > k.latency {
+			if took := slices.Max(f.awaitService(0)); took > k.latency {
 				t.Errorf("a write and a read take up to %v, want at most %v", took, k.latency)
 			}
 		})

@@ -99,8 +99,8 @@ func TestStartBesideOldNodeIsRejected(t *testing.T) {
 func TestStartBesideOldGatewayIsRejected(t *testing.T) {
 	c := stoppedCluster(t)
 	_, port, _ := strings.Cut(serveMetrics(t, metrics.Identity{Version: "1.3.0"}), ":")
-	err := c.update(func(f *layout.Cluster) error {
-		_, err := fmt.Sscan(port, &f.Port)
+	err := c.update(func(cluster *layout.Cluster) error {
+		_, err := fmt.Sscan(port, &cluster.Port)
 		return err
 	})
 	if err != nil {
@@ -112,8 +112,8 @@ func TestStartBesideOldGatewayIsRejected(t *testing.T) {
 
 func TestAuthorityIsCreatedOnlyWhileStopped(t *testing.T) {
 	c := stoppedCluster(t)
-	err := c.update(func(f *layout.Cluster) error {
-		f.Authority = nil
+	err := c.update(func(cluster *layout.Cluster) error {
+		cluster.Authority = nil
 		return nil
 	})
 	if err != nil {

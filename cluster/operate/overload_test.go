@@ -236,16 +236,16 @@ func TestFollowerTellsUnreachableLeaderFromSlowOne(t *testing.T) {
 		{name: "slow dial", election: 5 * time.Second, dials: true, before: "delay A L 2s", wantErr: "No leader"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			withFaultyRegion(t, operate.Options{Nodes: 3, ElectionTimeout: tc.election}, func(t *testing.T, c *faultyRegion) {
+			withFaultyRegion(t, operate.Options{Nodes: 3, ElectionTimeout: tc.election}, func(t *testing.T, f *faultyRegion) {
 				if tc.dials {
-					must(t, c.Restart(t.Context(), c.names["A"]))
+					must(t, f.Restart(t.Context(), f.names["A"]))
 				} else {
-					c.At(c.names["A"]).Make(false)
+					f.At(f.names["A"]).Make(false)
 				}
-				c.do(tc.before)
+				f.do(tc.before)
 				result := make(chan error, 1)
-				go func() { result <- second(c.At(c.names["A"]).CreateKey(t.Context(), &kms.CreateKeyInput{})) }()
-				c.do(tc.during)
+				go func() { result <- second(f.At(f.names["A"]).CreateKey(t.Context(), &kms.CreateKeyInput{})) }()
+				f.do(tc.during)
 
 				err := <-result
 				if tc.wantErr == "" {

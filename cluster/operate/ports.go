@@ -153,44 +153,44 @@ func howToStopServerAt(nw network.Network, addr string) string {
 	return fmt.Sprintf("with `meridian down --data %s`", shellquote.Join(o.Dir))
 }
 
-// movePorts shifts all ports in f so that the gateway gets the given port; 0 is a no-op. It rejects
+// movePorts shifts all ports in cluster so that the gateway gets the given port; 0 is a no-op. It rejects
 // a cluster that other machines can join, because they store its addresses.
-func (c *Cluster) movePorts(f *layout.Cluster, to int) error {
-	if to == 0 || to == f.Port {
+func (c *Cluster) movePorts(cluster *layout.Cluster, to int) error {
+	if to == 0 || to == cluster.Port {
 		return nil
 	}
-	if !nodenet.Supports(f) {
+	if !nodenet.Supports(cluster) {
 		return fmt.Errorf("%w: cannot change the ports of the cluster in %s, because other machines depend on them; "+
-			"keep port %d", ErrUsage, c.Dir, f.Port)
+			"keep port %d", ErrUsage, c.Dir, cluster.Port)
 	}
-	by := to - f.Port
-	f.Port = to
-	moveNodes(f, func(n *layout.Node) {
+	by := to - cluster.Port
+	cluster.Port = to
+	moveNodes(cluster, func(n *layout.Node) {
 		for _, addr := range []*string{&n.KMS, &n.Internal, &n.NATS} {
 			host, port, _ := net.SplitHostPort(*addr) // addresses were validated on load
 			number, _ := strconv.Atoi(port)
 			*addr = net.JoinHostPort(host, strconv.Itoa(number+by))
 		}
 	})
-	for i := range f.Regions {
-		f.Regions[i].Port += by
+	for i := range cluster.Regions {
+		cluster.Regions[i].Port += by
 	}
-	if err := f.Validate(); err != nil {
+	if err := cluster.Validate(); err != nil {
 		return fmt.Errorf("%w: %w", ErrUsage, err)
 	}
 	return nil
 }
 
-// moveNodes applies move to every node of f. It clones the Region and node slices first, because
-// shallow copies of f share them.
-func moveNodes(f *layout.Cluster, move func(*layout.Node)) {
-	f.Regions = slices.Clone(f.Regions)
-	for i := range f.Regions {
-		nodes := slices.Clone(f.Regions[i].Nodes)
+// moveNodes applies move to every node of c. It clones the Region and node slices first, because
+// shallow copies of c share them.
+func moveNodes(c *layout.Cluster, move func(*layout.Node)) {
+	c.Regions = slices.Clone(c.Regions)
+	for i := range c.Regions {
+		nodes := slices.Clone(c.Regions[i].Nodes)
 		for j := range nodes {
 			move(&nodes[j])
 		}
-		f.Regions[i].Nodes = nodes
+		c.Regions[i].Nodes = nodes
 	}
 }
 

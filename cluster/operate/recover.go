@@ -222,19 +222,19 @@ func (r *recoverer) stopRemoteNodes(ctx context.Context) {
 }
 
 // replay writes to file the snapshot from which the Region starts its next life.
-func (r *recoverer) replay(s candidate, file string, o statedb.RewriteOptions) (done backup.Restored, err error) {
+func (r *recoverer) replay(c candidate, file string, o statedb.RewriteOptions) (done backup.Restored, err error) {
 	o.ClusterID, o.Domain = r.snapshot().ID, rebirth.Domain(r.region.Name)
-	if s.rings != nil {
-		return s.rings.Restore(s.backup, file, o)
+	if c.rings != nil {
+		return c.rings.Restore(c.backup, file, o)
 	}
-	in, err := os.Open(s.file)
+	in, err := os.Open(c.file)
 	if err != nil {
 		return done, err
 	}
 	defer in.Close()
 	o.Inspect = func(state rows.Reader) { done.Survey = backup.SurveyState(state, r.region.Name) }
-	if done.Prepared, err = rebirth.Prepare(in, file, s.ring, o, nil); err != nil {
-		return done, fmt.Errorf("state of %s: %w", cmp.Or(s.name, "an empty Region"), err)
+	if done.Prepared, err = rebirth.Prepare(in, file, c.ring, o, nil); err != nil {
+		return done, fmt.Errorf("state of %s: %w", cmp.Or(c.name, "an empty Region"), err)
 	}
 	return done, nil
 }

@@ -172,14 +172,14 @@ func (r *recoverer) emptySource() (s candidate, err error) {
 // r.from.Backup is a directory, it takes the newest usable backup there that this data directory wrote, or else
 // the only history. Only the result's backup and rings fields are set.
 func (r *recoverer) backup(ctx context.Context) (s candidate, err error) {
-	accept := func(b backup.Info) error {
+	accept := func(info backup.Info) error {
 		switch {
-		case b.Region != r.region.Name:
-			return fmt.Errorf("%w: %s is a backup of %s, not of %s", ErrUsage, b.File, b.Region, r.region.Name)
-		case !backup.BelongsTo(b, r.snapshot()) && !r.from.Force:
+		case info.Region != r.region.Name:
+			return fmt.Errorf("%w: %s is a backup of %s, not of %s", ErrUsage, info.File, info.Region, r.region.Name)
+		case !backup.BelongsTo(info, r.snapshot()) && !r.from.Force:
 			return fmt.Errorf("%s is a backup of cluster %s, but this is cluster %s: "+
 				"use --force if this cluster was restored from that one",
-				b.File, b.ClusterID, r.snapshot().ID)
+				info.File, info.ClusterID, r.snapshot().ID)
 		}
 		return nil
 	}
@@ -243,35 +243,35 @@ func (r *recoverer) bestSurvivor(ctx context.Context) (best candidate, readable 
 	return best, readable, nil
 }
 
-// outranks reports whether node s has more of the Region's acknowledged writes than other.
-func (s candidate) outranks(other candidate) bool {
-	if s.forked != other.forked {
+// outranks reports whether node c has more of the Region's acknowledged writes than other.
+func (c candidate) outranks(other candidate) bool {
+	if c.forked != other.forked {
 		return other.forked
 	}
-	return rebirth.Newer(s.meta, other.meta)
+	return rebirth.Newer(c.meta, other.meta)
 }
 
-// fetch writes the state of a remote node to s.file.
-func (r *recoverer) fetch(ctx context.Context, s *candidate, n layout.Node) error {
+// fetch writes the state of a remote node to c.file.
+func (r *recoverer) fetch(ctx context.Context, c *candidate, n layout.Node) error {
 	// The node may only be slow, and have the latest writes, so the operator decides whether to give it up.
 	_, statusErr := r.Client().NodeStatus(ctx, n.Name)
 	if errors.Is(statusErr, context.DeadlineExceeded) {
 		r.Note("node %s does not respond: waiting up to %.0f minutes for its state; "+
 			"to recover without it, kill it on its machine", n.Name, backup.SnapshotTimeout.Minutes())
 	}
-	err := r.download(ctx, s, n)
+	err := r.download(ctx, c, n)
 	if err == nil || statusErr == nil || errors.As(err, new(copyError)) {
 		return err
 	}
 	// A node with a damaged store cannot run. The operator can copy its directory to this host instead.
 	if d := r.Dir.Node(n.Name); datadir.Exists(d.Raft()) || datadir.Exists(d.State()) {
-		return r.extract(ctx, s, n)
+		return r.extract(ctx, c, n)
 	}
 	return goneError{err}
 }
 
-// download writes the state of a running remote node to s.file.
-func (r *recoverer) download(ctx context.Context, s *candidate, n layout.Node) error {
+// download writes the state of a running remote node to c.file.
+func (r *recoverer) download(ctx context.Context, c *candidate, n layout.Node) error {
 	ctx, cancel := context.WithTimeout(ctx, backup.SnapshotTimeout)
 	defer cancel()
 	node, err := adminapi.Connect(r.Program.Network, r.Dir, n.Name)
@@ -283,30 +283,30 @@ func (r *recoverer) download(ctx context.Context, s *candidate, n layout.Node) e
 		return err
 	}
 	defer state.Close()
-	out, err := os.OpenFile(s.file, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
+	out, err := os.OpenFile(c.file, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
 	if err != nil {
 		return copyError{err}
 	}
-	s.intact = true
-	s.meta, err = backup.InspectState(io.TeeReader(state, out))
+	c.intact = true
+	c.meta, err = backup.InspectState(io.TeeReader(state, out))
 	err = errors.Join(err, out.Close())
-	if failed, ok := errors.AsType[*fs.PathError](err); ok && failed.Path == s.file {
+	if failed, ok := errors.AsType[*fs.PathError](err); ok && failed.Path == c.file {
 		return copyError{err}
 	}
 	if err != nil {
 		return err
 	}
-	if s.meta.Index == 0 { // as in survivor.Inspect
+	if c.meta.Index == 0 { // as in survivor.Inspect
 		return goneError{errNotJoined}
 	}
-	s.latestLife = s.meta.Life
-	s.meta.Life = max(s.meta.Life, r.region.Life) // it may not have applied the record that starts its life
-	s.ring, err = r.membership().NodeRing(n)
+	c.latestLife = c.meta.Life
+	c.meta.Life = max(c.meta.Life, r.region.Life) // it may not have applied the record that starts its life
+	c.ring, err = r.membership().NodeRing(n)
 	return err
 }
 
-// extract writes the state of a stopped local node to s.file.
-func (r *recoverer) extract(ctx context.Context, s *candidate, n layout.Node) error {
+// extract writes the state of a stopped local node to c.file.
+func (r *recoverer) extract(ctx context.Context, c *candidate, n layout.Node) error {
 	v, err := survivor.Inspect(ctx, r.Dir, r.snapshot(), n, r.from.Keys...)
 	r.ignoredLife = max(r.ignoredLife, v.IgnoredLife)
 	switch {
@@ -319,19 +319,19 @@ func (r *recoverer) extract(ctx context.Context, s *candidate, n layout.Node) er
 	case v.Damage != nil:
 		r.Note("node %s cannot start, so only its intact files are used: %v", n.Name, v.Damage)
 	}
-	s.ring = v.Ring
-	s.intact = v.Damage == nil
-	s.forked = errors.Is(v.Damage, watermark.ErrOtherRun)
-	out, err := os.OpenFile(s.file, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
+	c.ring = v.Ring
+	c.intact = v.Damage == nil
+	c.forked = errors.Is(v.Damage, watermark.ErrOtherRun)
+	out, err := os.OpenFile(c.file, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
 	if err != nil {
 		return copyError{err}
 	}
-	s.meta, err = rebirth.Extract(r.Dir.Node(n.Name), r.snapshot().ID, r.region.Name, s.file+".scratch", out)
-	s.latestLife = s.meta.Life
-	s.meta.Life = max(s.meta.Life, v.Position.Life)
+	c.meta, err = rebirth.Extract(r.Dir.Node(n.Name), r.snapshot().ID, r.region.Name, c.file+".scratch", out)
+	c.latestLife = c.meta.Life
+	c.meta.Life = max(c.meta.Life, v.Position.Life)
 	// The inspection has just read the files of an intact node, and has found no file of another one inaccessible.
 	err = errors.Join(err, out.Close())
-	if err != nil && (s.intact || fileerr.Inaccessible(err)) {
+	if err != nil && (c.intact || fileerr.Inaccessible(err)) {
 		return copyError{err}
 	}
 	return err

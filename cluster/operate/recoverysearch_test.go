@@ -315,7 +315,7 @@ func (d *disaster) recoveryForLostDisks(s view.Status) string {
 	for i := range s.Regions {
 		nodes := slices.Clone(s.Regions[i].Nodes)
 		for j, n := range nodes {
-			isHost := func(g *bubbletest.Remote) bool { return g.Addr == n.Host }
+			isHost := func(r *bubbletest.Remote) bool { return r.Addr == n.Host }
 			if n.State == view.Silent && slices.ContainsFunc(slices.Concat(d.gone, d.wiped), isHost) {
 				nodes[j].State, nodes[j].Lost = view.Stopped, true
 			}
@@ -332,8 +332,8 @@ func (d *disaster) recoveryForLostDisks(s view.Status) string {
 
 // namesRunningMachine reports whether a is about a machine that has been started again.
 func (d *disaster) namesRunningMachine(a view.Advice) bool {
-	return slices.ContainsFunc(d.remotes, func(g *bubbletest.Remote) bool {
-		return !slices.Contains(d.gone, g) && strings.Contains(a.Problem, g.Addr)
+	return slices.ContainsFunc(d.remotes, func(r *bubbletest.Remote) bool {
+		return !slices.Contains(d.gone, r) && strings.Contains(a.Problem, r.Addr)
 	})
 }
 

@@ -41,10 +41,10 @@ func (c *Cluster) PauseSync(ctx context.Context, region string, paused bool) err
 		}
 		names = []string{region}
 	}
-	return c.UpdateReplicationSettings(ctx, func(d *replication.Settings) {
-		d.Paused = slices.DeleteFunc(slices.Clone(d.Paused), func(r string) bool { return slices.Contains(names, r) })
+	return c.UpdateReplicationSettings(ctx, func(s *replication.Settings) {
+		s.Paused = slices.DeleteFunc(slices.Clone(s.Paused), func(r string) bool { return slices.Contains(names, r) })
 		if paused {
-			d.Paused = slices.Sorted(slices.Values(append(d.Paused, names...)))
+			s.Paused = slices.Sorted(slices.Values(append(s.Paused, names...)))
 		}
 	})
 }

@@ -251,7 +251,7 @@ func (r *restorer) plan() ([]backup.Info, error) {
 		template: r.original,
 	}
 	if r.original != nil {
-		originalIndex := func(b backup.Info) int { return slices.Index(r.original.Names(), b.Region) }
+		originalIndex := func(info backup.Info) int { return slices.Index(r.original.Names(), info.Region) }
 		slices.SortStableFunc(backups, func(a, b backup.Info) int { return originalIndex(a) - originalIndex(b) })
 		r.warnOfMissingRegions(backups)
 		r.warnOfReadReplicas(backups)
@@ -341,7 +341,7 @@ func (r *restorer) selectFrom(name string) ([]backup.Info, error) {
 // warnOfMissingRegions names the original cluster's Regions that have no backup.
 func (r *restorer) warnOfMissingRegions(backups []backup.Info) {
 	missing := slices.DeleteFunc(r.original.Names(), func(region string) bool {
-		return slices.ContainsFunc(backups, func(b backup.Info) bool { return b.Region == region })
+		return slices.ContainsFunc(backups, func(info backup.Info) bool { return info.Region == region })
 	})
 	if len(missing) > 0 {
 		r.note("warning: there is no backup of %s, so the restored cluster has only the other Regions. "+
@@ -490,13 +490,13 @@ func parsePoints(until, regions []string) (map[string]statedb.RewriteOptions, er
 	return points, nil
 }
 
-// restoreRegion replays backup b up to the restore point in o, and creates the Region's node directories
+// restoreRegion replays backup info up to the restore point in o, and creates the Region's node directories
 // from the resulting snapshot. It gives region the public keys of the restored key ring, and new node IDs.
 // It appends the outcome to r.results.
 func (r *restorer) restoreRegion(
-	ctx context.Context, region *layout.Region, b backup.Info, o statedb.RewriteOptions,
+	ctx context.Context, region *layout.Region, info backup.Info, o statedb.RewriteOptions,
 ) error {
-	r.note("%s: restoring %s, a backup of cluster %s", region.Name, b.File, b.ClusterID)
+	r.note("%s: restoring %s, a backup of cluster %s", region.Name, info.File, info.ClusterID)
 	o.ClusterID = r.file.ID
 	o.Domain = rebirth.Domain(region.Name)
 	if r.options.Archive != "" {
@@ -507,7 +507,7 @@ func (r *restorer) restoreRegion(
 		o.Archive = archived.Reader(ctx) // an earlier restore point may need archived log records
 	}
 	snapshotFile := filepath.Join(filepath.Dir(string(r.staged)), region.Name)
-	restored, err := r.rings.Restore(b, snapshotFile, o)
+	restored, err := r.rings.Restore(info, snapshotFile, o)
 	if err != nil {
 		return err
 	}

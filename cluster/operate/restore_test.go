@@ -124,9 +124,9 @@ func TestRestoreKeepsSettings(t *testing.T) {
 		}
 		must(t, second(c.BackUpAll(ctx)))
 		restored, _ := restoreElsewhere(t, rings, backups)
-		settings := func(f layout.Cluster) layout.Cluster {
-			f.ID, f.RestoredFrom, f.Authority, f.Regions = "", nil, nil, nil
-			return f
+		settings := func(cluster layout.Cluster) layout.Cluster {
+			cluster.ID, cluster.RestoredFrom, cluster.Authority, cluster.Regions = "", nil, nil, nil
+			return cluster
 		}
 		want := settings(*c.File)
 		want.DropIn = false // each start must ask for it

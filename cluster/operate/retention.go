@@ -18,12 +18,12 @@ type Retention struct {
 // keepForever is the KeepEvents value that disables event log truncation.
 const keepForever = "forever"
 
-// apply validates the retention settings and stores them in f. KeepEvents is keepForever, or an age, a
+// apply validates the retention settings and stores them in c. KeepEvents is keepForever, or an age, a
 // size or both, separated by a comma. It replaces both stored limits, unless it is empty.
-func (r Retention) apply(f *layout.Cluster) error {
+func (r Retention) apply(c *layout.Cluster) error {
 	var h layout.History
-	if f.History != nil {
-		h = *f.History
+	if c.History != nil {
+		h = *c.History
 	}
 	if r.KeepEvents != "" {
 		h.Millis, h.Bytes = 0, 0 // no limits
@@ -45,9 +45,9 @@ func (r Retention) apply(f *layout.Cluster) error {
 	if err := setLocation(&h.Archive, "--event-archive", r.Archive); err != nil {
 		return err
 	}
-	f.History = &h
+	c.History = &h
 	if h == (layout.History{}) {
-		f.History = nil
+		c.History = nil
 	}
 	return nil
 }

@@ -119,13 +119,13 @@ func (c *Cluster) revert(ctx context.Context, u *undo, files layout.Files) error
 			return err
 		}
 	}
-	err := c.update(func(f *layout.Cluster) error {
+	err := c.update(func(cluster *layout.Cluster) error {
 		// The listen addresses and the port are also part of each node's addresses, so change them there too.
 		access := Access{Listen: &u.before.Listen, ListenPeers: membership.PeersHost(u.before)}
-		if err := errors.Join(access.apply(f), c.movePorts(f, u.before.Port)); err != nil {
+		if err := errors.Join(access.apply(cluster), c.movePorts(cluster, u.before.Port)); err != nil {
 			return err
 		}
-		settings.Revert(f, u.before, u.after) // the other settings
+		settings.Revert(cluster, u.before, u.after) // the other settings
 		return nil
 	})
 	if err != nil {
@@ -154,7 +154,7 @@ func (c *Cluster) revertFile(ctx context.Context, u *undo, name string) error {
 				return err
 			}
 		}
-		return c.UpdateReplicationSettings(ctx, func(d *replication.Settings) { d.Lag = before.Lag })
+		return c.UpdateReplicationSettings(ctx, func(s *replication.Settings) { s.Lag = before.Lag })
 	case !existed:
 		return writeText(path, nil)
 	case path == c.Dir.IdentityFile(), path == c.Dir.SourceShares(), name == "owner.json":

@@ -21,18 +21,18 @@ const RootInFile = "file"
 // applyRootKey returns a function that validates a root key provider and stores it in a cluster
 // layout. An empty provider keeps the stored one.
 func applyRootKey(provider string) func(*layout.Cluster) error {
-	return func(f *layout.Cluster) error {
+	return func(c *layout.Cluster) error {
 		switch provider {
 		case "":
 			return nil
 		case RootInFile:
-			f.RootKey = ""
+			c.RootKey = ""
 			return nil
 		}
 		if err := rootlock.Check(provider); err != nil {
 			return fmt.Errorf("%w: --root-key: %w", ErrUsage, err)
 		}
-		f.RootKey = provider
+		c.RootKey = provider
 		return nil
 	}
 }
@@ -57,8 +57,8 @@ func (c *Cluster) changeRootKey(provider string, running func() bool) error {
 		err = c.relockNodes(pending)
 	}
 	if err != nil {
-		undoErr := c.update(func(f *layout.Cluster) error {
-			f.RootKey = before
+		undoErr := c.update(func(cluster *layout.Cluster) error {
+			cluster.RootKey = before
 			return nil
 		})
 		err = fmt.Errorf("could not change the root key provider; some nodes may already use the new one: %w", err)

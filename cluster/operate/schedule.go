@@ -34,18 +34,18 @@ const (
 	defaultBackupRetention = 30 * 24 * time.Hour
 )
 
-// apply validates the backup schedule and stores it in f.
-func (s Schedule) apply(f *layout.Cluster) error {
+// apply validates the backup schedule and stores it in c.
+func (s Schedule) apply(c *layout.Cluster) error {
 	if s == (Schedule{}) {
 		return nil
 	}
 	if s.BackupTo == NoBackups {
-		f.Backups = nil
+		c.Backups = nil
 		return nil
 	}
 	b := layout.Backups{Every: defaultBackupInterval.Milliseconds(), Keep: defaultBackupRetention.Milliseconds()}
-	if f.Backups != nil {
-		b = *f.Backups
+	if c.Backups != nil {
+		b = *c.Backups
 	}
 	if err := setLocation(&b.To, "--backup-to", s.BackupTo); err != nil {
 		return err
@@ -77,7 +77,7 @@ func (s Schedule) apply(f *layout.Cluster) error {
 		return fmt.Errorf("%w: --backup-every must be at least 1m, "+
 			"and --backup-keep at least as long as --backup-every", ErrUsage)
 	}
-	f.Backups = &b
+	c.Backups = &b
 	return nil
 }
 

@@ -21,11 +21,11 @@ import (
 )
 
 // readers returns the nodes that serve a series of reads through the gateway.
-func (c *faultyRegion) readers(options ...func(*kms.Options)) []string {
+func (f *faultyRegion) readers(options ...func(*kms.Options)) []string {
 	nodes := map[string]bool{}
 	for range 6 {
-		out, err := c.KMS(east).DescribeKey(c.t.Context(), &kms.DescribeKeyInput{KeyId: &c.key}, options...)
-		must(c.t, err)
+		out, err := f.KMS(east).DescribeKey(f.t.Context(), &kms.DescribeKeyInput{KeyId: &f.key}, options...)
+		must(f.t, err)
 		resp := awsmiddleware.GetRawResponse(out.ResultMetadata).(*smithyhttp.Response)
 		nodes[resp.Header.Get("X-Meridian-Node")] = true
 		time.Sleep(100 * time.Millisecond) // the gateway's sticky interval
@@ -39,22 +39,22 @@ func TestGatewayAvoidsSlowFollower(t *testing.T) {
 		return kms.WithAPIOptions(smithyhttp.AddHeaderValue(awsjson.ConsistencyHeader, name))
 	}
 	for _, usual := range []string{"", "eventual"} {
-		withFaultyRegion(t, operate.Options{Nodes: 3, Consistency: usual}, func(t *testing.T, c *faultyRegion) {
-			slow := c.names["A"]
+		withFaultyRegion(t, operate.Options{Nodes: 3, Consistency: usual}, func(t *testing.T, f *faultyRegion) {
+			slow := f.names["A"]
 			check := func(reads string, want bool, options ...func(*kms.Options)) {
-				if got := slices.Contains(c.readers(options...), slow); got != want {
+				if got := slices.Contains(f.readers(options...), slow); got != want {
 					t.Errorf("at the level %q, the slow node serves %s: %t, want %t", usual, reads, got, want)
 				}
 			}
-			c.do("delay A * 100ms")
+			f.do("delay A * 100ms")
 			for range 3 {
-				c.KMS(east).Make(false)
+				f.KMS(east).Make(false)
 			}
 			time.Sleep(3 * time.Second)
 
 			start := time.Now()
 			for range 3 {
-				c.KMS(east).Make(false)
+				f.KMS(east).Make(false)
 			}
 			if took := time.Since(start); took >= 100*time.Millisecond {
 				t.Errorf("at the level %q, three writes took %v, want less than the delay", usual, took)
@@ -66,7 +66,7 @@ func TestGatewayAvoidsSlowFollower(t *testing.T) {
 				o.BaseEndpoint = new(*o.BaseEndpoint + "/_meridian/nodes/" + slow)
 			})
 
-			c.do("heal; wait 2s") // without a write
+			f.do("heal; wait 2s") // without a write
 			check("reads after its recovery", true, level("default"))
 		})
 	}
@@ -74,11 +74,11 @@ func TestGatewayAvoidsSlowFollower(t *testing.T) {
 
 // The follower still gets heartbeats, so it would wait for its leader until the request's limit.
 func TestGatewayLeavesFollowerThatCannotForward(t *testing.T) {
-	withFaultyRegion(t, operate.Options{Nodes: 3}, func(t *testing.T, c *faultyRegion) {
-		c.do("oneway * L")
+	withFaultyRegion(t, operate.Options{Nodes: 3}, func(t *testing.T, f *faultyRegion) {
+		f.do("oneway * L")
 		start := time.Now()
 		for range 3 {
-			must(t, c.probe(t.Context()))
+			must(t, f.probe(t.Context()))
 			time.Sleep(100 * time.Millisecond) // the gateway's sticky interval
 		}
 		if took := time.Since(start); took > 8*time.Second {
@@ -92,10 +92,10 @@ func TestStopDoesNotWaitForSilentPeer(t *testing.T) {
 	// An RPC is in flight at first, and a dial once that has timed out.
 	for _, steps := range []string{"cut A *; wait 1s", "cut B *; wait 10s"} {
 		o := operate.Options{Nodes: 3, ElectionTimeout: 2 * time.Second}
-		withFaultyRegion(t, o, func(t *testing.T, c *faultyRegion) {
-			c.do(steps)
+		withFaultyRegion(t, o, func(t *testing.T, f *faultyRegion) {
+			f.do(steps)
 			start := time.Now()
-			must(t, c.Stop(t.Context(), c.names["L"]))
+			must(t, f.Stop(t.Context(), f.names["L"]))
 			if took := time.Since(start); took > time.Second {
 				t.Errorf("after %q, the stop took %v, want at most a second", steps, took)
 			}
@@ -121,19 +121,19 @@ func warns(t *testing.T, c *bubbletest.Cluster, subject, text string) bool {
 
 func TestStatusNamesLeaderThatCannotWrite(t *testing.T) {
 	sizetest.Slow(t)
-	withFaultyRegion(t, operate.Options{Nodes: 3}, func(t *testing.T, c *faultyRegion) {
+	withFaultyRegion(t, operate.Options{Nodes: 3}, func(t *testing.T, f *faultyRegion) {
 		const text = "cannot write"
-		c.do("oneway A B; kill L")
-		leader := c.Leader(east)
-		if warns(t, c.Cluster, leader, text) {
+		f.do("oneway A B; kill L")
+		leader := f.Leader(east)
+		if warns(t, f.Cluster, leader, text) {
 			t.Error("the status warns of a leader that was only just elected")
 		}
 		time.Sleep(3 * time.Second)
-		if !warns(t, c.Cluster, leader, text) {
+		if !warns(t, f.Cluster, leader, text) {
 			t.Error("the status does not name the leader")
 		}
-		c.do("heal; wait 1s")
-		if warns(t, c.Cluster, leader, text) {
+		f.do("heal; wait 1s")
+		if warns(t, f.Cluster, leader, text) {
 			t.Error("the warning outlasts the fault")
 		}
 	})

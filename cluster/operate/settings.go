@@ -31,23 +31,23 @@ type Logging struct {
 	LogLevel  string // debug, info, warn or error
 }
 
-// apply validates the logging settings and stores them in f.
-func (l Logging) apply(f *layout.Cluster) error {
+// apply validates the logging settings and stores them in c.
+func (l Logging) apply(c *layout.Cluster) error {
 	switch l.LogFormat {
 	case "":
 	case LogText:
-		f.LogFormat = ""
+		c.LogFormat = ""
 	case LogJSON:
-		f.LogFormat = LogJSON
+		c.LogFormat = LogJSON
 	default:
 		return fmt.Errorf("%w: --log-format %.40q is neither %s nor %s", ErrUsage, l.LogFormat, LogText, LogJSON)
 	}
 	switch l.LogLevel {
 	case "":
 	case "info":
-		f.LogLevel = ""
+		c.LogLevel = ""
 	case "debug", "warn", "error":
-		f.LogLevel = l.LogLevel
+		c.LogLevel = l.LogLevel
 	default:
 		return fmt.Errorf("%w: --log-level %.40q is not one of debug, info, warn, error", ErrUsage, l.LogLevel)
 	}
@@ -65,50 +65,50 @@ type Access struct {
 	PublicCredentials *bool // accept the development access keys even when exposed to other machines
 }
 
-// apply validates the access settings, stores them in f, and updates the node addresses that depend
-// on them. Unset fields keep the stored settings. An address equal to the default, f.Host, is stored as "".
+// apply validates the access settings, stores them in c, and updates the node addresses that depend
+// on them. Unset fields keep the stored settings. An address equal to the default, c.Host, is stored as "".
 //
 // Listen is the address on which the gateway serves clients. ListenPeers is the one on which this machine's
 // nodes listen for other nodes.
-func (a Access) apply(f *layout.Cluster) error {
+func (a Access) apply(c *layout.Cluster) error {
 	if a.Listen != nil {
-		f.Listen = *a.Listen
-		if f.Listen == f.Host {
-			f.Listen = ""
+		c.Listen = *a.Listen
+		if c.Listen == c.Host {
+			c.Listen = ""
 		}
-		moveNodes(f, func(n *layout.Node) {
+		moveNodes(c, func(n *layout.Node) {
 			// A node on another machine serves KMS requests on its host's address if the gateway is exposed to
 			// other machines, and otherwise on loopback.
 			if n.Remote {
-				n.KMS = withHost(membership.ClientHost(f, n.Host()), n.KMS)
+				n.KMS = withHost(membership.ClientHost(c, n.Host()), n.KMS)
 			}
 		})
 	}
-	if a.ListenPeers != "" && a.ListenPeers != membership.PeersHost(f) {
+	if a.ListenPeers != "" && a.ListenPeers != membership.PeersHost(c) {
 		if err := membership.CheckHost(a.ListenPeers); err != nil {
 			return fmt.Errorf("%w: --listen-peers: %w", ErrUsage, err)
 		}
-		if hasRemoteNodes := len(f.LocalNodes()) < len(f.Nodes()); hasRemoteNodes {
+		if hasRemoteNodes := len(c.LocalNodes()) < len(c.Nodes()); hasRemoteNodes {
 			return fmt.Errorf("%w: --listen-peers %.100s: remote nodes reach this machine as %s. "+
 				"Point that name at this machine, or rebuild the cluster with `meridian restore --listen-peers %[2]s`",
-				ErrUsage, a.ListenPeers, membership.PeersHost(f))
+				ErrUsage, a.ListenPeers, membership.PeersHost(c))
 		}
-		f.ListenPeers = a.ListenPeers
-		if f.ListenPeers == f.Host {
-			f.ListenPeers = ""
+		c.ListenPeers = a.ListenPeers
+		if c.ListenPeers == c.Host {
+			c.ListenPeers = ""
 		}
-		moveNodes(f, func(n *layout.Node) {
+		moveNodes(c, func(n *layout.Node) {
 			n.Internal, n.NATS = withHost(a.ListenPeers, n.Internal), withHost(a.ListenPeers, n.NATS)
 		})
 	}
 	if a.Certificate != nil {
-		f.Certificate = a.Certificate
+		c.Certificate = a.Certificate
 		if a.Certificate.File == "" { // an empty file name removes the TLS certificate
-			f.Certificate = nil
+			c.Certificate = nil
 		}
 	}
 	if a.PublicCredentials != nil {
-		f.PublicCredentials = *a.PublicCredentials
+		c.PublicCredentials = *a.PublicCredentials
 	}
 	return nil
 }
@@ -130,35 +130,35 @@ type Decisions struct {
 // (the configured replication delays).
 const grantDelayLag = "lag"
 
-// apply validates the authorization settings and stores them in f. Unset fields keep the stored
+// apply validates the authorization settings and stores them in c. Unset fields keep the stored
 // settings, and a default is stored as the zero value.
-func (d Decisions) apply(f *layout.Cluster) error {
+func (d Decisions) apply(c *layout.Cluster) error {
 	switch d.Authorization {
 	case "":
 	case "enforce":
-		f.Authorization = ""
+		c.Authorization = ""
 	case "soft": // denials are logged, but not enforced
-		f.Authorization = "soft"
+		c.Authorization = "soft"
 	default:
 		return fmt.Errorf("%w: --authorization %q is neither enforce nor soft", ErrUsage, d.Authorization)
 	}
 	if d.Explain != nil {
-		f.Explain = *d.Explain
+		c.Explain = *d.Explain
 	}
 	if d.DropIn != nil {
-		f.DropIn, f.DropInHost = *d.DropIn, d.DropInHost
+		c.DropIn, c.DropInHost = *d.DropIn, d.DropInHost
 	}
 	switch d.GrantDelay {
 	case "":
 	case grantDelayLag:
-		f.GrantDelayMillis = nil // use the configured replication delays (the lag profile)
+		c.GrantDelayMillis = nil // use the configured replication delays (the lag profile)
 	default:
 		delay, err := duration.Parse(d.GrantDelay)
 		if err != nil || delay < 0 || delay > maxGrantDelay {
 			return fmt.Errorf("%w: --grant-delay %.40q is neither a duration from 0s to %v nor %s",
 				ErrUsage, d.GrantDelay, maxGrantDelay, grantDelayLag)
 		}
-		f.GrantDelayMillis = new(delay.Milliseconds())
+		c.GrantDelayMillis = new(delay.Milliseconds())
 	}
 	return nil
 }
@@ -175,16 +175,16 @@ func (c *Cluster) EndDropIn() error {
 // applyElectionTimeout returns a function that validates a Raft election timeout and stores it. Zero keeps the
 // stored one.
 func applyElectionTimeout(timeout time.Duration) func(*layout.Cluster) error {
-	return func(f *layout.Cluster) error {
+	return func(c *layout.Cluster) error {
 		switch {
 		case timeout == 0:
 		case timeout < layout.MinElectionTimeout || timeout > layout.MaxElectionTimeout:
 			return fmt.Errorf("%w: --election-timeout %v is not between %v and %v",
 				ErrUsage, timeout, layout.MinElectionTimeout, layout.MaxElectionTimeout)
 		case timeout == layout.MinElectionTimeout: // the default
-			f.ElectionTimeoutMillis = 0
+			c.ElectionTimeoutMillis = 0
 		default:
-			f.ElectionTimeoutMillis = timeout.Milliseconds()
+			c.ElectionTimeoutMillis = timeout.Milliseconds()
 		}
 		return nil
 	}
@@ -203,14 +203,14 @@ func writeText(path string, text []byte) error {
 
 // Logger returns a logger that writes to out with the cluster's log format and level, escaping
 // control characters.
-func Logger(f *layout.Cluster, out io.Writer) *slog.Logger {
+func Logger(c *layout.Cluster, out io.Writer) *slog.Logger {
 	out = escape.Writer(out) // slog passes DEL through, and in JSON also C1 and bidirectional controls
 	o := &slog.HandlerOptions{}
 	var level slog.Level
-	if level.UnmarshalText([]byte(f.LogLevel)) == nil { // an empty level means info
+	if level.UnmarshalText([]byte(c.LogLevel)) == nil { // an empty level means info
 		o.Level = level
 	}
-	if f.LogFormat == LogJSON {
+	if c.LogFormat == LogJSON {
 		return slog.New(slog.NewJSONHandler(out, o))
 	}
 	return slog.New(slog.NewTextHandler(out, o))

@@ -113,8 +113,8 @@ func (c *Cluster) markLevel(ctx context.Context) error {
 	if c.snapshot().Level >= keyengine.FeatureLevel || slices.ContainsFunc(c.snapshot().Regions, behind) {
 		return nil
 	}
-	return c.update(func(f *layout.Cluster) error {
-		f.Level = keyengine.FeatureLevel
+	return c.update(func(cluster *layout.Cluster) error {
+		cluster.Level = keyengine.FeatureLevel
 		return nil
 	})
 }

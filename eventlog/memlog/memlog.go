@@ -171,62 +171,62 @@ func (g *Group) commit(term uint64, data []byte) (eventlog.Position, error) {
 	return at, err
 }
 
-// catchUp applies n's backlog of committed entries, unless n is partitioned, closed or paused by PauseApply.
-func (g *Group) catchUp(n *Log) []eventlog.Result {
-	at := n.machine.Applied().Index
-	if n.partitioned || n.applyPaused || n.closed || at >= uint64(len(g.log)) {
+// catchUp applies log's backlog of committed entries, unless log is partitioned, closed or paused by PauseApply.
+func (g *Group) catchUp(log *Log) []eventlog.Result {
+	at := log.machine.Applied().Index
+	if log.partitioned || log.applyPaused || log.closed || at >= uint64(len(g.log)) {
 		return nil
 	}
-	return n.machine.Apply(slices.Clone(g.log[at:]))
+	return log.machine.Apply(slices.Clone(g.log[at:]))
 }
 
 // Append implements eventlog.Log.
-func (n *Log) Append(ctx context.Context, entry []byte) (eventlog.Position, error) {
+func (log *Log) Append(ctx context.Context, entry []byte) (eventlog.Position, error) {
 	if len(entry) == 0 {
 		return eventlog.Position{}, fmt.Errorf("append: empty entry")
 	}
 	select {
-	case n.group.sem <- struct{}{}:
-		defer func() { <-n.group.sem }()
+	case log.group.sem <- struct{}{}:
+		defer func() { <-log.group.sem }()
 	case <-ctx.Done():
 		return eventlog.Position{}, fmt.Errorf("append: %w: %w", eventlog.ErrNotLeader, context.Cause(ctx))
 	}
-	at, err := n.group.append(n, entry)
+	at, err := log.group.append(log, entry)
 	if err != nil {
 		return at, fmt.Errorf("append: %w", err)
 	}
 	return at, nil
 }
 
-func (g *Group) append(n *Log, entry []byte) (eventlog.Position, error) {
+func (g *Group) append(log *Log, entry []byte) (eventlog.Position, error) {
 	switch {
-	case n.closed:
+	case log.closed:
 		return eventlog.Position{}, eventlog.ErrClosed
-	case n.partitioned && n.leader.Current().Leader: // a partitioned leader steps down; its entry never commits
-		n.leader.Announce(eventlog.Leadership{})
+	case log.partitioned && log.leader.Current().Leader: // a partitioned leader steps down; its entry never commits
+		log.leader.Announce(eventlog.Leadership{})
 		return eventlog.Position{}, eventlog.ErrUnknown
-	case g.leader != n.index:
+	case g.leader != log.index:
 		return eventlog.Position{}, eventlog.ErrNotLeader
 	}
 	return g.applyOutcome(g.outcome(), entry)
 }
 
 // Leadership returns this node's current view of who leads. It implements eventlog.Log.
-func (n *Log) Leadership() eventlog.Leadership { return n.leader.Current() }
+func (log *Log) Leadership() eventlog.Leadership { return log.leader.Current() }
 
 // Watch returns a channel that reports leadership changes. It implements eventlog.Log.
-func (n *Log) Watch() <-chan eventlog.Leadership { return n.leader.Watch() }
+func (log *Log) Watch() <-chan eventlog.Leadership { return log.leader.Watch() }
 
 // VerifyLeader confirms that this node is still the leader. It implements eventlog.Log.
-func (n *Log) VerifyLeader(ctx context.Context) error {
+func (log *Log) VerifyLeader(ctx context.Context) error {
 	if err := ctx.Err(); err != nil {
 		return fmt.Errorf("verify leader: %w", err)
 	}
-	defer n.group.lock()()
+	defer log.group.lock()()
 	switch {
-	case n.closed:
+	case log.closed:
 		return fmt.Errorf("verify leader: %w", eventlog.ErrClosed)
-	case n.partitioned || n.group.leader != n.index:
+	case log.partitioned || log.group.leader != log.index:
 		return fmt.Errorf("verify leader: %w", eventlog.ErrNotLeader)
 	}
 	return nil
@@ -234,29 +234,29 @@ func (n *Log) VerifyLeader(ctx context.Context) error {
 
 // Term implements eventlog.Log. A partitioned leader keeps reporting the term in which it led,
 // unaware of later elections.
-func (n *Log) Term() uint64 {
-	defer n.group.lock()()
-	if l := n.leader.Current(); n.partitioned && l.Leader {
+func (log *Log) Term() uint64 {
+	defer log.group.lock()()
+	if l := log.leader.Current(); log.partitioned && l.Leader {
 		return l.Term
 	}
-	return n.group.term
+	return log.group.term
 }
 
 // Transfer implements eventlog.Log by electing the next available node.
-func (n *Log) Transfer(ctx context.Context) error {
+func (log *Log) Transfer(ctx context.Context) error {
 	if err := ctx.Err(); err != nil {
 		return fmt.Errorf("transfer leadership: %w", err)
 	}
-	g := n.group
+	g := log.group
 	defer g.lock()()
 	switch {
-	case n.closed:
+	case log.closed:
 		return fmt.Errorf("transfer leadership: %w", eventlog.ErrClosed)
-	case g.leader != n.index:
+	case g.leader != log.index:
 		return fmt.Errorf("transfer leadership: %w", eventlog.ErrNotLeader)
 	}
 	for i := 1; i < len(g.nodes); i++ {
-		to := (n.index + i) % len(g.nodes)
+		to := (log.index + i) % len(g.nodes)
 		if t := g.nodes[to]; !t.closed && !t.partitioned && !t.applyPaused {
 			g.elect(to)
 			return nil
@@ -266,15 +266,15 @@ func (n *Log) Transfer(ctx context.Context) error {
 }
 
 // Close implements eventlog.Log. Closing the leader leaves the group leaderless.
-func (n *Log) Close() error {
-	g := n.group
+func (log *Log) Close() error {
+	g := log.group
 	defer g.lock()()
-	if n.closed {
+	if log.closed {
 		return nil
 	}
-	n.closed = true
-	n.leader.Close()
-	if g.leader == n.index {
+	log.closed = true
+	log.leader.Close()
+	if g.leader == log.index {
 		g.depose()
 		g.announceLeader()
 	}

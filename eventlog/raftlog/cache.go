@@ -20,42 +20,42 @@ type logCache struct {
 }
 
 // GetLog implements raft.LogStore.
-func (r *logCache) GetLog(index uint64, log *raft.Log) error {
-	if l := r.find(index); l != nil {
+func (c *logCache) GetLog(index uint64, log *raft.Log) error {
+	if l := c.find(index); l != nil {
 		*log = *l
 		return nil
 	}
-	return r.guard.GetLog(index, log)
+	return c.guard.GetLog(index, log)
 }
 
 // find returns the cached entry at index, or nil on a cache miss.
-func (r *logCache) find(index uint64) *raft.Log {
-	r.mu.RLock()
-	defer r.mu.RUnlock()
-	if len(r.entries) == 0 || index < r.entries[0].Index || index > r.entries[len(r.entries)-1].Index {
+func (c *logCache) find(index uint64) *raft.Log {
+	c.mu.RLock()
+	defer c.mu.RUnlock()
+	if len(c.entries) == 0 || index < c.entries[0].Index || index > c.entries[len(c.entries)-1].Index {
 		return nil
 	}
-	return r.entries[index-r.entries[0].Index]
+	return c.entries[index-c.entries[0].Index]
 }
 
 // StoreLog implements raft.LogStore.
-func (r *logCache) StoreLog(log *raft.Log) error { return r.StoreLogs([]*raft.Log{log}) }
+func (c *logCache) StoreLog(log *raft.Log) error { return c.StoreLogs([]*raft.Log{log}) }
 
 // StoreLogs implements raft.LogStore.
-func (r *logCache) StoreLogs(logs []*raft.Log) error {
-	if err := r.guard.StoreLogs(logs); err != nil {
+func (c *logCache) StoreLogs(logs []*raft.Log) error {
+	if err := c.guard.StoreLogs(logs); err != nil {
 		return err
 	}
-	r.mu.Lock()
-	defer r.mu.Unlock()
+	c.mu.Lock()
+	defer c.mu.Unlock()
 	for _, l := range logs {
-		if n := len(r.entries); n > 0 && l.Index != r.entries[n-1].Index+1 {
-			r.evict(n)
+		if n := len(c.entries); n > 0 && l.Index != c.entries[n-1].Index+1 {
+			c.evict(n)
 		}
-		r.entries = append(r.entries, l)
-		r.bytes += len(l.Data)
-		for r.bytes > cacheBytes {
-			r.evict(1)
+		c.entries = append(c.entries, l)
+		c.bytes += len(l.Data)
+		for c.bytes > cacheBytes {
+			c.evict(1)
 		}
 	}
 	return nil
@@ -63,18 +63,18 @@ func (r *logCache) StoreLogs(logs []*raft.Log) error {
 
 // DeleteRange implements raft.LogStore. It releases the cache lock before the disk write, so that
 // reads are not blocked.
-func (r *logCache) DeleteRange(first, last uint64) error {
-	r.mu.Lock()
-	r.evict(len(r.entries))
-	r.mu.Unlock()
-	return r.guard.DeleteRange(first, last)
+func (c *logCache) DeleteRange(first, last uint64) error {
+	c.mu.Lock()
+	c.evict(len(c.entries))
+	c.mu.Unlock()
+	return c.guard.DeleteRange(first, last)
 }
 
-// evict removes the n oldest entries from the cache. The caller must hold r.mu.
-func (r *logCache) evict(n int) {
-	for i, l := range r.entries[:n] {
-		r.bytes -= len(l.Data)
-		r.entries[i] = nil // do not pin the entry through the backing array
+// evict removes the n oldest entries from the cache. The caller must hold c.mu.
+func (c *logCache) evict(n int) {
+	for i, l := range c.entries[:n] {
+		c.bytes -= len(l.Data)
+		c.entries[i] = nil // do not pin the entry through the backing array
 	}
-	r.entries = r.entries[n:]
+	c.entries = c.entries[n:]
 }

@@ -35,10 +35,10 @@ type applyProgress struct {
 }
 
 // started reports whether any entry has been applied since Open.
-func (r *applyProgress) started() bool {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return r.index > 0
+func (p *applyProgress) started() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.index > 0
 }
 
 // applyResult is the response that Raft's apply future returns for an entry.
@@ -49,13 +49,13 @@ type applyResult struct {
 
 // ApplyBatch implements raft.BatchingFSM. Configuration entries reach the state machine without
 // data and only advance its applied position.
-func (m fsm) ApplyBatch(logs []*raft.Log) []any {
-	m.committed.Broadcast()
-	defer m.guard.stalls.watchApply()()
-	m.guard.callHook("apply")
-	defer m.guard.callHook("applied")
-	m.progress.mu.Lock()
-	defer m.progress.mu.Unlock()
+func (f fsm) ApplyBatch(logs []*raft.Log) []any {
+	f.committed.Broadcast()
+	defer f.guard.stalls.watchApply()()
+	f.guard.callHook("apply")
+	defer f.guard.callHook("applied")
+	f.progress.mu.Lock()
+	defer f.progress.mu.Unlock()
 	entries := make([]eventlog.Entry, len(logs))
 	for i, log := range logs {
 		entries[i] = eventlog.Entry{Index: log.Index, Term: log.Term}
@@ -63,13 +63,13 @@ func (m fsm) ApplyBatch(logs []*raft.Log) []any {
 			entries[i].Data = log.Data
 		}
 		if log.Type == raft.LogConfiguration {
-			m.progress.members, m.progress.membersIndex = raft.DecodeConfiguration(log.Data), log.Index
-			m.members.Store(new(membersOf(m.progress.members)))
+			f.progress.members, f.progress.membersIndex = raft.DecodeConfiguration(log.Data), log.Index
+			f.members.Store(new(membersOf(f.progress.members)))
 		}
 	}
-	m.progress.index = logs[len(logs)-1].Index
+	f.progress.index = logs[len(logs)-1].Index
 	responses := make([]any, len(logs))
-	for i, r := range m.sm.Apply(entries) {
+	for i, r := range f.sm.Apply(entries) {
 		at := eventlog.Position{Term: logs[i].Term, Index: logs[i].Index, Seq: r.Seq}
 		responses[i] = applyResult{position: at, err: r.Err}
 	}
@@ -77,28 +77,28 @@ func (m fsm) ApplyBatch(logs []*raft.Log) []any {
 }
 
 // Apply implements raft.FSM.
-func (m fsm) Apply(log *raft.Log) any { return m.ApplyBatch([]*raft.Log{log})[0] }
+func (f fsm) Apply(log *raft.Log) any { return f.ApplyBatch([]*raft.Log{log})[0] }
 
 // Snapshot implements raft.FSM.
-func (m fsm) Snapshot() (raft.FSMSnapshot, error) {
-	s, err := m.sm.Snapshot()
+func (f fsm) Snapshot() (raft.FSMSnapshot, error) {
+	s, err := f.sm.Snapshot()
 	if err != nil {
 		return nil, err
 	}
-	return fsmSnapshot{s, m.guard, m.counters}, nil
+	return fsmSnapshot{s, f.guard, f.counters}, nil
 }
 
 // Restore implements raft.FSM. Raft is responsible for closing r.
-func (m fsm) Restore(r io.ReadCloser) error {
-	m.guard.callHook("restore")
-	m.members.Store(nil) // the snapshot may have a different membership
-	err := m.sm.Restore(r)
-	m.guard.callHook("restored")
+func (f fsm) Restore(r io.ReadCloser) error {
+	f.guard.callHook("restore")
+	f.members.Store(nil) // the snapshot may have a different membership
+	err := f.sm.Restore(r)
+	f.guard.callHook("restored")
 	if err != nil {
 		return err
 	}
-	m.counters.snapshotsInstalled.Add(1)
-	return m.reconcileLog()
+	f.counters.snapshotsInstalled.Add(1)
+	return f.reconcileLog()
 }
 
 // fsmSnapshot adapts an eventlog.Snapshot to raft.FSMSnapshot.

@@ -23,7 +23,7 @@ type InitialState struct {
 // CreateFrom initializes a node's Raft directory from a snapshot. Every node of the new group must
 // use the same InitialState. Server IDs must be fresh, so that a node with data from the old group
 // is not mistaken for a member of the new one.
-func CreateFrom(dir, id string, f InitialState) (err error) {
+func CreateFrom(dir, id string, s InitialState) (err error) {
 	if _, err := os.Stat(filepath.Join(dir, "raft.db")); err == nil {
 		return fmt.Errorf("create Raft log: a log already exists in %s", dir)
 	}
@@ -40,7 +40,7 @@ func CreateFrom(dir, id string, f InitialState) (err error) {
 			err = fmt.Errorf("create Raft log: %w", failed)
 		}
 	}()
-	at := eventlog.Position{Index: max(f.At.Index, 1), Term: max(f.At.Term, 1)} // Raft counts both from 1
+	at := eventlog.Position{Index: max(s.At.Index, 1), Term: max(s.At.Term, 1)} // Raft counts both from 1
 	g := &guard{logs: bolt, stable: bolt, fatal: func(error) {}}                // adds checksums to the values
 	if err := g.setFormat(Format); err != nil {
 		return err
@@ -51,13 +51,13 @@ func CreateFrom(dir, id string, f InitialState) (err error) {
 	if err := g.SetUint64([]byte("CurrentTerm"), at.Term); err != nil { // hashicorp/raft's key for the current term
 		return err
 	}
-	return writeInitialSnapshot(files, at, f)
+	return writeInitialSnapshot(files, at, s)
 }
 
-// writeInitialSnapshot stores f in files as a Raft snapshot at position at.
-func writeInitialSnapshot(files raft.SnapshotStore, at eventlog.Position, f InitialState) error {
+// writeInitialSnapshot stores s in files as a Raft snapshot at position at.
+func writeInitialSnapshot(files raft.SnapshotStore, at eventlog.Position, s InitialState) error {
 	_, transport := raft.NewInmemTransport("") // needed only to encode the deprecated peers field
-	members := configuration(f.Members)
+	members := configuration(s.Members)
 	sink, err := files.Create(raft.SnapshotVersionMax, at.Index, at.Term, members, at.Index, transport)
 	if err != nil {
 		return err
@@ -72,7 +72,7 @@ func writeInitialSnapshot(files raft.SnapshotStore, at eventlog.Position, f Init
 	if err != nil {
 		return errors.Join(err, sink.Cancel())
 	}
-	if _, err := io.Copy(sink, io.MultiReader(bytes.NewReader(head), f.Snapshot)); err != nil {
+	if _, err := io.Copy(sink, io.MultiReader(bytes.NewReader(head), s.Snapshot)); err != nil {
 		return errors.Join(err, sink.Cancel())
 	}
 	return sink.Close()

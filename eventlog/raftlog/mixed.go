@@ -20,7 +20,7 @@ var ErrMixed = errors.New("its files are a mix from before and after a recovery,
 func (s *stores) isForeign(snapshot *raft.SnapshotMeta) (bool, error) {
 	members := snapshot.Configuration.Servers
 	lists := func(server raft.Server) bool {
-		return slices.ContainsFunc(members, func(o raft.Server) bool { return o.ID == server.ID })
+		return slices.ContainsFunc(members, func(other raft.Server) bool { return other.ID == server.ID })
 	}
 	id, err := s.guard.Get(serverKey)
 	if err != nil || lists(raft.Server{ID: raft.ServerID(id)}) {

@@ -108,12 +108,12 @@ type runStats struct {
 	err       error
 }
 
-func (s *runStats) add(o runStats) {
-	s.crashes += o.crashes
-	s.acked += o.acked
-	s.unknown += o.unknown
-	s.regressed += o.regressed
-	s.snapshots += o.snapshots
+func (s *runStats) add(other runStats) {
+	s.crashes += other.crashes
+	s.acked += other.acked
+	s.unknown += other.unknown
+	s.regressed += other.regressed
+	s.snapshots += other.snapshots
 }
 
 func runPowerLoss(t *testing.T, seed uint64, o options) (out runStats) {

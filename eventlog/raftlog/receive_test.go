@@ -60,30 +60,30 @@ func (l *fakeLeader) startSnapshot(at eventlog.Position) *transfer {
 func (*transfer) Read([]byte) (int, error) { return 0, errors.ErrUnsupported }
 
 // WriteTo implements io.WriterTo, which lets it flush the transport's buffer before it waits.
-func (x *transfer) WriteTo(w io.Writer) (int64, error) {
-	_, _ = w.Write(x.data[:len(x.data)-1]) // Flush returns any error
+func (tr *transfer) WriteTo(w io.Writer) (int64, error) {
+	_, _ = w.Write(tr.data[:len(tr.data)-1]) // Flush returns any error
 	if err := w.(*bufio.Writer).Flush(); err != nil {
 		return 0, err
 	}
-	last := <-x.last
+	last := <-tr.last
 	if last == nil {
 		return 0, errors.New("the sender has crashed")
 	}
 	_, err := w.Write(last)
-	return int64(len(x.data)), err
+	return int64(len(tr.data)), err
 }
 
 // end sends last as the rest of the snapshot, or closes the connection if it is nil. It returns the outcome.
-func (x *transfer) end(last []byte) error {
-	x.last <- last
-	err := <-x.done
-	if err == nil && !x.response.Success {
-		return fmt.Errorf("rejected in term %d", x.response.Term)
+func (tr *transfer) end(last []byte) error {
+	tr.last <- last
+	err := <-tr.done
+	if err == nil && !tr.response.Success {
+		return fmt.Errorf("rejected in term %d", tr.response.Term)
 	}
 	return err
 }
 
-func (x *transfer) finish() error { return x.end(x.data[len(x.data)-1:]) }
+func (tr *transfer) finish() error { return tr.end(tr.data[len(tr.data)-1:]) }
 
 // becomeSuccessor makes later requests come from another node.
 func (l *fakeLeader) becomeSuccessor() { l.header.ID = []byte("n3") }

@@ -29,19 +29,19 @@ func inProcess(t *testing.T, test func(*testing.T, *table)) {
 	})
 }
 
-func (p *table) open() *fakeSocket {
-	fd := slices.Index(p.used[:], false)
-	p.used[fd] = true
-	return &fakeSocket{table: p, fd: fd}
+func (tab *table) open() *fakeSocket {
+	fd := slices.Index(tab.used[:], false)
+	tab.used[fd] = true
+	return &fakeSocket{table: tab, fd: fd}
 }
 
-func (p *table) connect() (net.Conn, error) { return p.open(), nil }
+func (tab *table) connect() (net.Conn, error) { return tab.open(), nil }
 
-func (p *table) free() int { return testLimit - p.shortfall(testLimit) }
+func (tab *table) free() int { return testLimit - tab.shortfall(testLimit) }
 
-func (p *table) admitClients(n int, state clientState) {
+func (tab *table) admitClients(n int, state clientState) {
 	for range n {
-		p.admit(&fakeClient{state}, p.open())
+		tab.admit(&fakeClient{state}, tab.open())
 	}
 }
 
@@ -92,12 +92,12 @@ func TestNewClientWaitsOnlyAtTheReserve(t *testing.T) {
 		{"files count", maxClients - minClients, minClients, idle, evictionGrace},
 		{"a few clients always fit", maxClients, minClients - 1, idle, 0},
 	} {
-		inProcess(t, func(t *testing.T, p *table) {
+		inProcess(t, func(t *testing.T, tab *table) {
 			for range tt.files {
-				p.open()
+				tab.open()
 			}
 			start := time.Now()
-			p.admitClients(tt.clients+1, tt.state)
+			tab.admitClients(tt.clients+1, tt.state)
 			if got := time.Since(start); got != tt.want {
 				t.Errorf("%s: waited %v, want %v", tt.name, got, tt.want)
 			}
@@ -106,10 +106,10 @@ func TestNewClientWaitsOnlyAtTheReserve(t *testing.T) {
 }
 
 func TestInMemoryClientDoesNotCount(t *testing.T) {
-	inProcess(t, func(t *testing.T, p *table) {
+	inProcess(t, func(t *testing.T, tab *table) {
 		conn, _ := net.Pipe()
-		p.admit(&fakeClient{idle}, conn)
-		if got := p.clientCount(); got != 0 {
+		tab.admit(&fakeClient{idle}, conn)
+		if got := tab.clientCount(); got != 0 {
 			t.Errorf("the guard tracks %d clients, want 0", got)
 		}
 	})
@@ -117,10 +117,10 @@ func TestInMemoryClientDoesNotCount(t *testing.T) {
 
 // An eviction frees a low descriptor, so the number of the next one says nothing about how many are free.
 func TestIdleClientsNeverTakeTheReserve(t *testing.T) {
-	inProcess(t, func(t *testing.T, p *table) {
-		p.admitClients(2*testLimit, idle)
-		if got := p.free(); got != p.clientReserve {
-			t.Errorf("%d descriptors are free, want %d", got, p.clientReserve)
+	inProcess(t, func(t *testing.T, tab *table) {
+		tab.admitClients(2*testLimit, idle)
+		if got := tab.free(); got != tab.clientReserve {
+			t.Errorf("%d descriptors are free, want %d", got, tab.clientReserve)
 		}
 	})
 }
@@ -134,17 +134,17 @@ func TestDialLeavesDescriptorsForFiles(t *testing.T) {
 		{"idle clients", idle, nil},
 		{"held requests", inRequest, syscall.EMFILE},
 	} {
-		inProcess(t, func(t *testing.T, p *table) {
-			p.admitClients(maxClients, tt.state)
+		inProcess(t, func(t *testing.T, tab *table) {
+			tab.admitClients(maxClients, tt.state)
 			for i := range maxReserve {
-				if _, err := p.dial(t.Context(), p.connect); err != nil {
+				if _, err := tab.dial(t.Context(), tab.connect); err != nil {
 					t.Fatalf("%s: dial %d: %v, want room to forward", tt.name, i, err)
 				}
 			}
-			if _, err := p.dial(t.Context(), p.connect); !errors.Is(err, tt.want) {
+			if _, err := tab.dial(t.Context(), tab.connect); !errors.Is(err, tt.want) {
 				t.Errorf("%s: one more dial returned %v, want %v", tt.name, err, tt.want)
 			}
-			if got := p.free(); got != maxReserve {
+			if got := tab.free(); got != maxReserve {
 				t.Errorf("%s: %d descriptors are free, want %d", tt.name, got, maxReserve)
 			}
 		})
@@ -167,12 +167,12 @@ func (b *backlog) Accept() (net.Conn, error) {
 }
 
 func TestAcceptClosesReservedDescriptors(t *testing.T) {
-	inProcess(t, func(t *testing.T, p *table) {
-		l := &backlog{table: p, waiting: testLimit}
+	inProcess(t, func(t *testing.T, tab *table) {
+		l := &backlog{table: tab, waiting: testLimit}
 		for l.waiting > 0 {
-			_, _ = p.accept(l) // fails once the backlog is empty
+			_, _ = tab.accept(l) // fails once the backlog is empty
 		}
-		if got := p.free(); got != maxReserve {
+		if got := tab.free(); got != maxReserve {
 			t.Errorf("%d descriptors are free, want %d", got, maxReserve)
 		}
 	})

@@ -76,46 +76,46 @@ func toSpaces(runes []rune) {
 }
 
 // line repairs the next line of a YAML file in place and returns it. It replaces the no-break spaces that
-// indent the line with ordinary ones, and calls z.tokens to repair the rest.
+// indent the line with ordinary ones, and calls n.tokens to repair the rest.
 //
 // The difficulty is a scalar that continues from the previous line, because a leading no-break space may
-// then be part of its text. z holds what earlier lines left open, and z.parentColumn is the column of the
+// then be part of its text. n holds what earlier lines left open, and n.parentColumn is the column of the
 // latest key or list dash, to which such a scalar belongs.
-func (z *normalizer) line(line []rune) []rune {
+func (n *normalizer) line(line []rune) []rune {
 	// Measure the leading white space twice: up to the first no-break space, and in full.
 	ordinarySpaces := skip(line, 0, func(r rune) bool { return r == ' ' })
 	allSpaces := skip(line, 0, func(r rune) bool { return r == ' ' || textfile.IsNoBreak(r) })
 	// textStart is where the text begins if this line continues a scalar. If ordinary spaces already indent it
 	// past its parent, the no-break spaces are text, unless the file is known to be indented with them.
 	textStart := allSpaces
-	if ordinarySpaces > z.parentColumn && !z.noBreakIndents {
+	if ordinarySpaces > n.parentColumn && !n.noBreakIndents {
 		textStart = ordinarySpaces
 	}
-	if z.inBlockScalar { // one that began with | or >
-		repaired := z.blockScalarLine(line, textStart, allSpaces)
+	if n.inBlockScalar { // one that began with | or >
+		repaired := n.blockScalarLine(line, textStart, allSpaces)
 		if repaired {
 			return line
 		}
 	}
 
 	// Outside brackets, a plain (unquoted) scalar ends at the first text that is not indented past its parent.
-	inBrackets := z.flowDepth > 0
-	dedented := textStart < len(line) && allSpaces <= z.parentColumn
+	inBrackets := n.flowDepth > 0
+	dedented := textStart < len(line) && allSpaces <= n.parentColumn
 	if dedented && !inBrackets {
-		z.inPlainScalar = false
+		n.inPlainScalar = false
 	}
-	continuesScalar := z.openQuote != 0 || (z.inPlainScalar && !inBrackets)
+	continuesScalar := n.openQuote != 0 || (n.inPlainScalar && !inBrackets)
 	if continuesScalar {
 		toSpaces(line[:textStart])
-		return z.tokens(line, textStart)
+		return n.tokens(line, textStart)
 	}
 
 	// The line starts with a token, so all of its leading white space is indentation.
 	if allSpaces > ordinarySpaces && allSpaces < len(line) { // a no-break space indents the token
-		z.noBreakIndents = true
+		n.noBreakIndents = true
 	}
 	toSpaces(line[:allSpaces])
-	return z.tokens(line, allSpaces)
+	return n.tokens(line, allSpaces)
 }
 
 // blockScalarLine handles a line while a block scalar (| or >) is open. If the line is indented enough to be
@@ -123,17 +123,17 @@ func (z *normalizer) line(line []rune) []rune {
 // closes the scalar, unless the line is blank.
 //
 // allSpaces counts the line's leading ordinary and no-break spaces. Those from textStart on may be text.
-func (z *normalizer) blockScalarLine(line []rune, textStart, allSpaces int) (repaired bool) {
+func (n *normalizer) blockScalarLine(line []rune, textStart, allSpaces int) (repaired bool) {
 	hasText := textStart < len(line)
-	if z.blockIndent == 0 && hasText && textStart > z.parentColumn {
-		z.blockIndent = textStart // the first line with text that is indented past the key sets the indentation
+	if n.blockIndent == 0 && hasText && textStart > n.parentColumn {
+		n.blockIndent = textStart // the first line with text that is indented past the key sets the indentation
 	}
-	if z.blockIndent > 0 && allSpaces >= z.blockIndent {
-		toSpaces(line[:max(z.blockIndent, textStart)]) // nothing within the scalar's own indentation is text
+	if n.blockIndent > 0 && allSpaces >= n.blockIndent {
+		toSpaces(line[:max(n.blockIndent, textStart)]) // nothing within the scalar's own indentation is text
 		return true
 	}
 	isBlankLine := allSpaces == len(line)
-	z.inBlockScalar = isBlankLine
+	n.inBlockScalar = isBlankLine
 	return false
 }
 
@@ -147,35 +147,35 @@ type lineEntry struct {
 // ordinary spaces, while those inside a scalar are data and stay. JSON's surrogate pair escapes in double
 // quotes, which YAML rejects, become characters.
 //
-// Scalars and brackets can span lines, so z carries those that are open from one line to the next.
-func (z *normalizer) tokens(line []rune, indent int) []rune {
+// Scalars and brackets can span lines, so n carries those that are open from one line to the next.
+func (n *normalizer) tokens(line []rune, indent int) []rune {
 	var pairs []int // indexes of surrogate pair escapes
 
-	continuesPlainScalar := z.inPlainScalar && z.flowDepth == 0 // an unquoted scalar, outside brackets
+	continuesPlainScalar := n.inPlainScalar && n.flowDepth == 0 // an unquoted scalar, outside brackets
 	entry := lineEntry{keyStart: -1, inValue: continuesPlainScalar}
 	for i := indent; i < len(line); i++ {
 		switch r := line[i]; {
-		case z.openQuote == '"' && r == '\\':
+		case n.openQuote == '"' && r == '\\':
 			if _, ok := surrogatePair(line[i:]); ok {
 				pairs = append(pairs, i)
 			}
 			i++ // skip the escaped rune, which may be a quote
-		case z.openQuote != 0: // inside a quoted scalar
-			if r == z.openQuote { // a doubled apostrophe closes the scalar and opens it again
-				z.openQuote = 0
+		case n.openQuote != 0: // inside a quoted scalar
+			if r == n.openQuote { // a doubled apostrophe closes the scalar and opens it again
+				n.openQuote = 0
 			}
 		case isBlank(r): // a run of white space, which is repaired unless it is inside a plain scalar
 			end := skip(line, i, isBlank)
 			startsScalarText := i == indent && continuesPlainScalar
-			if !startsScalarText && z.endsToken(line[end:]) {
+			if !startsScalarText && n.endsToken(line[end:]) {
 				toSpaces(line[i:end])
 			}
 			i = end - 1 // the loop resumes at end
 		case r == '#' && (i == 0 || line[i-1] == ' ' || line[i-1] == '\t'): // a comment, to the end of the line
-			z.inPlainScalar = false
+			n.inPlainScalar = false
 			i = len(line)
 		default: // nothing to repair, but it may start or end a scalar
-			i = z.followSyntax(line, i, &entry)
+			i = n.followSyntax(line, i, &entry)
 		}
 	}
 	return replacePairs(line, pairs)
@@ -185,71 +185,71 @@ func (z *normalizer) tokens(line []rune, indent int) []rune {
 // It returns the index of the last rune that it consumed.
 //
 // The state says whether a plain (unquoted) scalar is open, how many brackets are open, and the column of the
-// latest key or list dash (z.parentColumn), past which a later line must be indented to continue a scalar.
-func (z *normalizer) followSyntax(line []rune, i int, entry *lineEntry) int {
+// latest key or list dash (n.parentColumn), past which a later line must be indented to continue a scalar.
+func (n *normalizer) followSyntax(line []rune, i int, entry *lineEntry) int {
 	r := line[i]
 	blankFollows := i+1 == len(line) || isBlank(line[i+1]) // an indicator such as ':' needs a space after it
-	inBrackets := z.flowDepth > 0
+	inBrackets := n.flowDepth > 0
 	switch {
-	case r == ':' && inBrackets && (blankFollows || !z.inPlainScalar): // ends a key, as in {a: 1} or {"a":1}
-		z.inPlainScalar = false
+	case r == ':' && inBrackets && (blankFollows || !n.inPlainScalar): // ends a key, as in {a: 1} or {"a":1}
+		n.inPlainScalar = false
 	case r == ':' && !inBrackets && blankFollows && !entry.inValue: // ends the key of a "key: value" line
-		z.inPlainScalar = false
+		n.inPlainScalar = false
 		if entry.keyStart >= 0 {
 			entry.inValue = true
-			z.parentColumn = entry.keyStart
+			n.parentColumn = entry.keyStart
 		} else { // no key precedes it: this is the value of an explicit "? key" on an earlier line
-			z.parentColumn = i
+			n.parentColumn = i
 		}
 	case inBrackets && (r == ',' || r == ']' || r == '}'): // ends an item in brackets
-		z.inPlainScalar = false
+		n.inPlainScalar = false
 		if r != ',' {
-			z.flowDepth--
+			n.flowDepth--
 		}
-	case z.inPlainScalar: // part of a plain scalar
+	case n.inPlainScalar: // part of a plain scalar
 	case (r == '-' || r == '?') && blankFollows && !inBrackets: // starts a list item or an explicit key
-		z.parentColumn = i
+		n.parentColumn = i
 	default: // starts a scalar, a bracket, an anchor, an alias or a tag
 		if entry.keyStart < 0 {
 			entry.keyStart = i // the line's first such token is its key, if a ':' follows
 		}
-		return z.startNode(line, i)
+		return n.startNode(line, i)
 	}
 	return i
 }
 
 // endsToken reports whether the blanks before rest separate tokens, as opposed to two words of a
 // plain scalar.
-func (z *normalizer) endsToken(rest []rune) bool {
-	if !z.inPlainScalar || len(rest) == 0 || rest[0] == '#' {
+func (n *normalizer) endsToken(rest []rune) bool {
+	if !n.inPlainScalar || len(rest) == 0 || rest[0] == '#' {
 		return true
 	}
-	return z.flowDepth > 0 && strings.ContainsRune(",]}", rest[0])
+	return n.flowDepth > 0 && strings.ContainsRune(",]}", rest[0])
 }
 
 // startNode handles the first rune of a node and returns the index of the last rune that it consumed.
-func (z *normalizer) startNode(line []rune, i int) int {
+func (n *normalizer) startNode(line []rune, i int) int {
 	word := func() int { // an anchor, tag, alias or block scalar header
 		return skip(line, i+1, func(r rune) bool { return !isBlank(r) && !strings.ContainsRune(",:]}", r) })
 	}
 	switch r := line[i]; {
 	case r == '"', r == '\'':
-		z.openQuote = r
+		n.openQuote = r
 	case r == '[', r == '{':
-		z.flowDepth++
+		n.flowDepth++
 	case r == '&', r == '!', r == '*':
 		return word() - 1
 	case r == '|', r == '>':
-		z.inBlockScalar, z.blockIndent = true, 0
+		n.inBlockScalar, n.blockIndent = true, 0
 		header := line[i:word()]
 		if at := slices.IndexFunc(header, func(r rune) bool { return '1' <= r && r <= '9' }); at >= 0 {
-			z.blockIndent = max(z.parentColumn, 0) + int(header[at]-'0')
+			n.blockIndent = max(n.parentColumn, 0) + int(header[at]-'0')
 		}
 		return i + len(header) - 1
 	case i == 0 && string(line[:word()]) == "---":
 		return len("---") - 1
 	default:
-		z.inPlainScalar = true
+		n.inPlainScalar = true
 	}
 	return i
 }

@@ -113,19 +113,19 @@ func TestDecideDoesNotModifyState(t *testing.T) {
 	}
 }
 
-// spareCapacityIsZero reports whether the unused capacity of l's slices is still zeroed.
-func spareCapacityIsZero(l *MemberState) bool {
-	for _, m := range l.Shared.Materials[len(l.Shared.Materials):cap(l.Shared.Materials)] {
+// spareCapacityIsZero reports whether the unused capacity of s's slices is still zeroed.
+func spareCapacityIsZero(s *MemberState) bool {
+	for _, m := range s.Shared.Materials[len(s.Shared.Materials):cap(s.Shared.Materials)] {
 		if m != (Material{}) {
 			return false
 		}
 	}
-	for _, m := range l.Shared.Members[len(l.Shared.Members):cap(l.Shared.Members)] {
+	for _, m := range s.Shared.Members[len(s.Shared.Members):cap(s.Shared.Members)] {
 		if m != (Member{}) {
 			return false
 		}
 	}
-	for _, id := range l.Held[len(l.Held):cap(l.Held)] {
+	for _, id := range s.Held[len(s.Held):cap(s.Held)] {
 		if !id.IsZero() {
 			return false
 		}

@@ -2,74 +2,74 @@ package family
 
 import "slices"
 
-// Evolve applies event e to l, region's local state of a key. It makes no checks: the rules are in
+// Evolve applies event e to s, region's local state of a key. It makes no checks: the rules are in
 // [Decide], so that changing them never changes the result of replaying an old log. Evolve replaces
-// slices and pointers in l instead of modifying them, so shallow copies of l stay valid.
+// slices and pointers in s instead of modifying them, so shallow copies of s stay valid.
 //
-// l.Shared is the key record, the state that the primary replicates, and l.Held lists the key material
-// stored here. l.Inc is the incarnation, which tells this replica from earlier ones in the Region.
-// Attempts to move the primary role (handoffs) are numbered: l.Ready is the one that this replica
-// consents to, l.Refused is the one that it declined, and 0 means none.
-func Evolve(region string, l *MemberState, e Event) {
+// s.Shared is the key record, the state that the primary replicates, and s.Held lists the key material
+// stored here. s.Inc is the incarnation, which tells this replica from earlier ones in the Region.
+// Attempts to move the primary role (handoffs) are numbered: s.Ready is the one that this replica
+// consents to, s.Refused is the one that it declined, and 0 means none.
+func Evolve(region string, s *MemberState, e Event) {
 	if r, ok := WrittenRecord(e); ok { // this Region, as primary, wrote the key record
-		l.Shared, l.Signature = r, nil
-		evolvePrimary(region, l, e)
+		s.Shared, s.Signature = r, nil
+		evolvePrimary(region, s, e)
 		return
 	}
 	switch e := e.(type) {
 	case StatusReceived:
-		l.Statuses = withStatus(l.Statuses, e.Status)
+		s.Statuses = withStatus(s.Statuses, e.Status)
 	case RecordAccepted:
-		replaceRecord(region, l, e.Record, e.Signature, e.Certificates)
+		replaceRecord(region, s, e.Record, e.Signature, e.Certificates)
 	case ReplicaCreated:
-		replaceRecord(region, l, e.Record, e.Signature, e.Certificates)
-		resetMember(l, Creating)
-		l.Inc = e.Inc
+		replaceRecord(region, s, e.Record, e.Signature, e.Certificates)
+		resetMember(s, Creating)
+		s.Inc = e.Inc
 	case ReplicaRefused: // leaves a tombstone
-		replaceRecord(region, l, e.Record, e.Signature, e.Certificates)
-		resetMember(l, Deleted)
-		l.Inc, l.Reason = e.Inc, e.Reason
+		replaceRecord(region, s, e.Record, e.Signature, e.Certificates)
+		resetMember(s, Deleted)
+		s.Inc, s.Reason = e.Inc, e.Reason
 	case Orphaned: // deleted, but keeps its key material until the primary has it
-		replaceRecord(region, l, e.Record, e.Signature, e.Certificates)
-		resetMember(l, Deleted)
-		l.Inc, l.Reason, l.Orphan = e.Inc, e.Reason, true
+		replaceRecord(region, s, e.Record, e.Signature, e.Certificates)
+		resetMember(s, Deleted)
+		s.Inc, s.Reason, s.Orphan = e.Inc, e.Reason, true
 	case Returned: // rejoins after being declared lost
-		replaceRecord(region, l, e.Record, e.Signature, e.Certificates)
-		l.Inc = e.Inc
-		l.Updating, l.Ready = false, 0
-		l.Refused, l.Reason = 0, ""
+		replaceRecord(region, s, e.Record, e.Signature, e.Certificates)
+		s.Inc = e.Inc
+		s.Updating, s.Ready = false, 0
+		s.Refused, s.Reason = 0, ""
 	case OrphanReleased: // the deleted key no longer needs to keep its material
-		l.Orphan, l.Held = false, nil
+		s.Orphan, s.Held = false, nil
 	case ReplicaCompleted: // the replica's creation has finished
-		l.Complete, l.State = true, e.State
+		s.Complete, s.State = true, e.State
 	case MaterialImported: // received from another Region
-		l.Held = union(l.Held, e.Materials)
+		s.Held = union(s.Held, e.Materials)
 	case Frozen: // consents to becoming the primary
-		l.Updating, l.Ready = true, e.Attempt
+		s.Updating, s.Ready = true, e.Attempt
 	case Thawed: // no longer takes part in a move of the primary
-		l.Updating, l.Ready = false, 0
+		s.Updating, s.Ready = false, 0
 	case HandoffRefused:
-		l.Refused, l.Reason = e.Attempt, e.Reason
+		s.Refused, s.Reason = e.Attempt, e.Reason
 	case StatusAdvanced:
-		l.SV = e.SV
+		s.SV = e.SV
 	case MaterialPlaced: // imported by a client
-		l.Held = union(l.Held, []MaterialID{e.Import.ID})
-		l.Imports = withImport(l.Imports, e.Import)
+		s.Held = union(s.Held, []MaterialID{e.Import.ID})
+		s.Imports = withImport(s.Imports, e.Import)
 	case MaterialErased:
-		l.Held = without(l.Held, e.Materials)
+		s.Held = without(s.Held, e.Materials)
 		if !e.Expired { // expired material keeps its import metadata
-			l.Imports = erasedImports(l.Imports, e.Materials, &l.Shared)
+			s.Imports = erasedImports(s.Imports, e.Materials, &s.Shared)
 		}
 	case FamilySuspended: // recovering from log loss, until the Regions in Awaits respond
-		l.Suspended, l.Awaits = true, e.Awaits
+		s.Suspended, s.Awaits = true, e.Awaits
 	case PeerHeard: // one of those Regions has responded, or was declared lost
-		applyPeerHeard(l, e)
+		applyPeerHeard(s, e)
 	case FamilyResumed:
-		clearRecovery(l)
+		clearRecovery(s)
 	case AlarmRaised: // an invariant was violated, which halts the key
-		l.Halted = e.Reason
+		s.Halted = e.Reason
 	default: // a change of the KMS key state
-		evolveState(l, e)
+		evolveState(s, e)
 	}
 }
 
@@ -112,62 +112,62 @@ func evolvePrimary(region string, local *MemberState, e Event) {
 	}
 }
 
-func evolveState(l *MemberState, e Event) {
+func evolveState(s *MemberState, e Event) {
 	switch e := e.(type) {
 	case KeyEnabled:
-		l.State = Enabled
+		s.State = Enabled
 	case KeyDisabled:
-		l.State = Disabled
+		s.State = Disabled
 	case ImportAwaited:
-		l.State = PendingImport
+		s.State = PendingImport
 	case DeletionScheduled:
-		l.State, l.DeletionAt, l.WindowDays = PendingDeletion, e.At, e.WindowDays
+		s.State, s.DeletionAt, s.WindowDays = PendingDeletion, e.At, e.WindowDays
 	case ReplicaDeletionAwaited:
-		l.State, l.DeletionAt, l.WindowDays = PendingReplicaDeletion, 0, e.WindowDays
+		s.State, s.DeletionAt, s.WindowDays = PendingReplicaDeletion, 0, e.WindowDays
 	case DeletionCancelled:
-		l.State, l.DeletionAt, l.WindowDays = Disabled, 0, 0
+		s.State, s.DeletionAt, s.WindowDays = Disabled, 0, 0
 	case KeyDeleted:
-		l.Held = nil
-		resetMember(l, Deleted)
+		s.Held = nil
+		resetMember(s, Deleted)
 	}
 }
 
 // applyPeerHeard removes a Region from the set whose responses recovery is waiting for.
-func applyPeerHeard(l *MemberState, e PeerHeard) {
-	l.Awaits = slices.DeleteFunc(slices.Clone(l.Awaits), func(r string) bool { return r == e.Region })
-	l.Recoveries = e.Known
+func applyPeerHeard(s *MemberState, e PeerHeard) {
+	s.Awaits = slices.DeleteFunc(slices.Clone(s.Awaits), func(r string) bool { return r == e.Region })
+	s.Recoveries = e.Known
 	if e.Lost {
-		l.Lost = append(slices.Clone(l.Lost), e.Region)
+		s.Lost = append(slices.Clone(s.Lost), e.Region)
 	}
 }
 
-func clearRecovery(l *MemberState) {
-	l.Suspended, l.Awaits, l.Lost, l.Recoveries = false, nil, nil, 0
+func clearRecovery(s *MemberState) {
+	s.Suspended, s.Awaits, s.Lost, s.Recoveries = false, nil, nil, 0
 }
 
 // clearHandoff resets the state of a key that has just become the primary. It takes part in no
 // handoff, and has no status reports from its replicas yet.
-func clearHandoff(l *MemberState) {
-	l.Updating, l.Ready = false, 0
-	l.Statuses = nil
+func clearHandoff(s *MemberState) {
+	s.Updating, s.Ready = false, 0
+	s.Statuses = nil
 }
 
 // replaceRecord stores a received key record. If the record names another Region as primary, it
 // also discards the replicas' status reports and the handoff timer, which only a primary uses.
-func replaceRecord(region string, l *MemberState, r Record, signature []byte, certificates []Certificate) {
+func replaceRecord(region string, s *MemberState, r Record, signature []byte, certificates []Certificate) {
 	if r.Primary != region {
-		l.Statuses, l.HandoffAt = nil, 0
+		s.Statuses, s.HandoffAt = nil, 0
 	}
-	l.Shared, l.Signature = r, signature
-	l.Certificates = withCertificates(l.Certificates, certificates)
+	s.Shared, s.Signature = r, signature
+	s.Certificates = withCertificates(s.Certificates, certificates)
 }
 
 // resetMember sets the key state when the local key is created or deleted, and clears the fields
 // that must not carry over to a re-created replica. The key record, the held key material and the
 // status version are kept.
-func resetMember(l *MemberState, state State) {
-	l.State, l.Updating, l.Complete, l.Orphan = state, false, false, false
-	l.Ready, l.Refused, l.Reason = 0, 0, ""
-	l.DeletionAt, l.WindowDays, l.HandoffAt = 0, 0, 0
-	l.Imports = heldScopes(l)
+func resetMember(s *MemberState, state State) {
+	s.State, s.Updating, s.Complete, s.Orphan = state, false, false, false
+	s.Ready, s.Refused, s.Reason = 0, 0, ""
+	s.DeletionAt, s.WindowDays, s.HandoffAt = 0, 0, 0
+	s.Imports = heldScopes(s)
 }

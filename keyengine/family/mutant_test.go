@@ -28,10 +28,10 @@ var mutants = []struct {
 		{"receive.go", "	switch {\n	case r.Writer == self:", "	switch {\n	case !own.Less(r.Version):\n	case r.Writer == self:"},
 	}},
 	{"CreateBeforeMats", "pairs", simulation, [][3]string{ // a replica is enabled before its key material arrives
-		{"evolve.go", "resetMember(l, Creating)", "resetMember(l, Enabled)"},
+		{"evolve.go", "resetMember(s, Creating)", "resetMember(s, Enabled)"},
 	}},
 	{"LateRelinquish", "pairs", simulation, [][3]string{ // the old primary keeps writing until its offer is acknowledged
-		{"decide.go", "l.Shared.Primary == region\n}", "(l.Shared.Primary == region || l.Updating && l.Shared.Writer == region && l.Shared.Version.Seq == 0)\n}"},
+		{"decide.go", "s.Shared.Primary == region\n}", "(s.Shared.Primary == region || s.Updating && s.Shared.Writer == region && s.Shared.Version.Seq == 0)\n}"},
 	}},
 	{"NoFreeze", "pairs", simulation, [][3]string{ // the primary role is offered without the target's consent
 		{"primary.go", "d.emit(HandoffBegun{Record: r, At: d.env.Now})", "d.emit(HandoffBegun{Record: r, At: d.env.Now})\n	d.relinquish()"},
@@ -58,7 +58,7 @@ var mutants = []struct {
 		{"rejoin.go", "return s.State != Deleted && ", "return false && "},
 	}},
 	{"NoSuspension", "restore-from-backup", simulation, [][3]string{ // a restored Region resumes without waiting for responses
-		{"recovery.go", "allResponded := len(l.Awaits) == 0", "allResponded := true"},
+		{"recovery.go", "allResponded := len(s.Awaits) == 0", "allResponded := true"},
 	}},
 	{"SameEpoch", "restore-from-backup", simulation, [][3]string{ // a restored primary resumes without a new generation
 		{"recovery.go", "r.Version = d.nextGeneration(d.local.Shared.Version)", ""},

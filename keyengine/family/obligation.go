@@ -21,27 +21,27 @@ type Obligation struct {
 }
 
 // Obligations returns the replication messages that region must keep sending for the key whose
-// state is l. Each stays pending until the state changes, typically on a response from its
+// state is s. Each stays pending until the state changes, typically on a response from its
 // destination.
 //
 // A replica's routine status reports are not included, because its state does not record which
 // report the primary has acknowledged. Package relay tracks that in memory; see [SendsStatusTo].
-func Obligations(region string, l *MemberState) []Obligation {
-	if l == nil || l.Shared.Version.IsZero() || l.Halted != "" {
+func Obligations(region string, s *MemberState) []Obligation {
+	if s == nil || s.Shared.Version.IsZero() || s.Halted != "" {
 		return nil
 	}
-	if l.Suspended {
-		return recoveryQueries(l)
+	if s.Suspended {
+		return recoveryQueries(s)
 	}
-	if l.Shared.Primary != region {
-		return memberObligations(region, l)
+	if s.Shared.Primary != region {
+		return memberObligations(region, s)
 	}
-	if l.Orphan {
+	if s.Orphan {
 		return nil
 	}
 	var out []Obligation
-	for i := range l.Shared.Members {
-		if m := &l.Shared.Members[i]; m.Region != region && needsRecord(l, m) {
+	for i := range s.Shared.Members {
+		if m := &s.Shared.Members[i]; m.Region != region && needsRecord(s, m) {
 			out = append(out, Obligation{To: m.Region, Kind: SendRecord})
 		}
 	}
@@ -50,9 +50,9 @@ func Obligations(region string, l *MemberState) []Obligation {
 
 // recoveryQueries returns one query for each Region whose response the key needs to recover from
 // log loss. A recovering key sends nothing else, because its state may be stale.
-func recoveryQueries(l *MemberState) []Obligation {
+func recoveryQueries(s *MemberState) []Obligation {
 	var out []Obligation
-	for _, region := range l.Awaits {
+	for _, region := range s.Awaits {
 		out = append(out, Obligation{To: region, Kind: SendQuery})
 	}
 	return out
@@ -61,15 +61,15 @@ func recoveryQueries(l *MemberState) []Obligation {
 // RecoveryMaterials returns the key material to send to Region requester, which is recovering from
 // log loss: the materials in lacks that the local Region holds and its key record lists. It returns
 // nil for imported material, and if the record lists no primary or replica in requester.
-func RecoveryMaterials(requester string, l *MemberState, lacks []MaterialID) []MaterialID {
-	m := l.Shared.member(requester)
-	keepsMaterial := l.Live() || l.Orphan
-	if l.Shared.External() || m == nil || m.Gone || !keepsMaterial {
+func RecoveryMaterials(requester string, s *MemberState, lacks []MaterialID) []MaterialID {
+	m := s.Shared.member(requester)
+	keepsMaterial := s.Live() || s.Orphan
+	if s.Shared.External() || m == nil || m.Gone || !keepsMaterial {
 		return nil
 	}
 	var out []MaterialID
-	for _, id := range l.Held {
-		if lists(l.Shared.Materials, id) && has(lacks, id) {
+	for _, id := range s.Held {
+		if lists(s.Shared.Materials, id) && has(lacks, id) {
 			out = append(out, id)
 		}
 	}
@@ -80,114 +80,114 @@ func RecoveryMaterials(requester string, l *MemberState, lacks []MaterialID) []M
 // status report shows an older record or missing key material. A replica that an operator declared
 // lost (fenced) is sent the record until it reports its deletion, so that it learns of the
 // declaration if its Region comes back.
-func needsRecord(l *MemberState, m *Member) bool {
-	s := l.status(m.Region)
+func needsRecord(state *MemberState, m *Member) bool {
+	s := state.status(m.Region)
 	if m.Gone {
 		return m.Fenced && (s == nil || s.State != Deleted)
 	}
-	if s == nil || s.Inc != m.Inc || s.Applied.Less(l.Shared.Version) {
+	if s == nil || s.Inc != m.Inc || s.Applied.Less(state.Shared.Version) {
 		return true
 	}
-	return !l.Shared.External() && !holdsAll(s.Held, l.Shared.Materials)
+	return !state.Shared.External() && !holdsAll(s.Held, state.Shared.Materials)
 }
 
 // memberObligations returns the messages that a Region other than the primary must send. Any Region
 // that has the record offering the primary role to a new Region (rule R5) forwards it there,
 // because the old primary may fail before delivering it.
-func memberObligations(region string, l *MemberState) []Obligation {
+func memberObligations(region string, s *MemberState) []Obligation {
 	var out []Obligation
-	if l.Shared.Writer != l.Shared.Primary {
-		out = append(out, Obligation{To: l.Shared.Primary, Kind: SendRecord})
+	if s.Shared.Writer != s.Shared.Primary {
+		out = append(out, Obligation{To: s.Shared.Primary, Kind: SendRecord})
 	}
 	// Report to the primary if it must add key material held here to the record (rule R11), or list
 	// this replica again (rule R16).
-	fenced := l.Live() && !l.Shared.Lists(region, l.Inc)
-	if !listsAll(l.Shared.Materials, l.Held) || fenced {
-		out = append(out, Obligation{To: l.Shared.Primary, Kind: SendStatus})
+	fenced := s.Live() && !s.Shared.Lists(region, s.Inc)
+	if !listsAll(s.Shared.Materials, s.Held) || fenced {
+		out = append(out, Obligation{To: s.Shared.Primary, Kind: SendStatus})
 	}
 	return out
 }
 
-// StatusOf returns the status report that region sends to the primary, given its state l of the
+// StatusOf returns the status report that region sends to the primary, given its state s of the
 // key.
-func StatusOf(region string, l *MemberState) Status {
+func StatusOf(region string, s *MemberState) Status {
 	return Status{
-		From: region, Inc: l.Inc, SV: l.SV, State: l.State, Complete: l.Complete,
-		Applied: l.Shared.Version, Held: l.Held, Ready: l.Ready, Refused: l.Refused, Reason: l.Reason,
+		From: region, Inc: s.Inc, SV: s.SV, State: s.State, Complete: s.Complete,
+		Applied: s.Shared.Version, Held: s.Held, Ready: s.Ready, Refused: s.Refused, Reason: s.Reason,
 	}
 }
 
 // SendsStatusTo returns the primary Region to which region sends its status reports. It returns ""
 // if region is the primary, or if the key is unknown, halted by an invariant violation, or waiting
 // for other Regions' responses after log loss.
-func SendsStatusTo(region string, l *MemberState) string {
-	if l == nil || l.Shared.Version.IsZero() || l.Shared.Primary == region || l.Halted != "" || len(l.Awaits) > 0 {
+func SendsStatusTo(region string, s *MemberState) string {
+	if s == nil || s.Shared.Version.IsZero() || s.Shared.Primary == region || s.Halted != "" || len(s.Awaits) > 0 {
 		return ""
 	}
-	return l.Shared.Primary
+	return s.Shared.Primary
 }
 
 // MaterialsToSend returns the key material to attach to the pending message o. A key record carries
 // the material that the destination has not reported holding. A status report carries locally held
 // material that the record does not list, so that the primary can add it. Imported material is
 // never sent.
-func MaterialsToSend(region string, l *MemberState, o Obligation) []MaterialID {
-	if l.Shared.External() {
+func MaterialsToSend(region string, state *MemberState, o Obligation) []MaterialID {
+	if state.Shared.External() {
 		return nil
 	}
 	if o.Kind == SendStatus {
-		return l.unlistedMaterials()
+		return state.unlistedMaterials()
 	}
-	m := l.Shared.member(o.To)
-	if m == nil || m.Gone || l.Shared.Primary != region || !l.Live() {
+	m := state.Shared.member(o.To)
+	if m == nil || m.Gone || state.Shared.Primary != region || !state.Live() {
 		return nil
 	}
-	s := l.status(o.To)
+	s := state.status(o.To)
 	reported := s != nil && s.Inc == m.Inc // a report from an earlier incarnation does not count
 	var out []MaterialID
-	for _, id := range l.Held {
+	for _, id := range state.Held {
 		delivered := reported && has(s.Held, id)
-		if lists(l.Shared.Materials, id) && !delivered {
+		if lists(state.Shared.Materials, id) && !delivered {
 			out = append(out, id)
 		}
 	}
 	return out
 }
 
-// unlistedMaterials returns the key material that the local Region holds but l's record does not list.
-func (l *MemberState) unlistedMaterials() []MaterialID {
+// unlistedMaterials returns the key material that the local Region holds but s's record does not list.
+func (s *MemberState) unlistedMaterials() []MaterialID {
 	var out []MaterialID
-	for _, id := range l.Held {
-		if !lists(l.Shared.Materials, id) {
+	for _, id := range s.Held {
+		if !lists(s.Shared.Materials, id) {
 			out = append(out, id)
 		}
 	}
 	return out
 }
 
-// SenderIsStale reports whether a message shows that its sender has an older key record than l, in
-// which case the response must include l's record. Pass the version of a received record, or the
+// SenderIsStale reports whether a message shows that its sender has an older key record than s, in
+// which case the response must include s's record. Pass the version of a received record, or the
 // Applied field of a received status report. It returns false if the key was halted by an invariant
 // violation.
-func SenderIsStale(l *MemberState, received Version) bool {
-	return l != nil && received.Less(l.Shared.Version) && l.Halted == ""
+func SenderIsStale(s *MemberState, received Version) bool {
+	return s != nil && received.Less(s.Shared.Version) && s.Halted == ""
 }
 
 // Completable reports whether FinishCreate would complete the replica without further key material.
 // A replica cannot complete if all of the key's material was lost with a Region's log (rule R13).
-func Completable(l *MemberState) bool {
-	if !l.Live() || l.Complete {
+func Completable(s *MemberState) bool {
+	if !s.Live() || s.Complete {
 		return false
 	}
-	return l.Shared.External() || (!l.Shared.Current.IsZero() && holdsAll(l.Held, l.Shared.Materials))
+	return s.Shared.External() || (!s.Shared.Current.IsZero() && holdsAll(s.Held, s.Shared.Materials))
 }
 
-// MissingMaterials returns the key material that l's record lists but the local Region does not
+// MissingMaterials returns the key material that s's record lists but the local Region does not
 // hold.
-func MissingMaterials(l *MemberState) []MaterialID {
+func MissingMaterials(s *MemberState) []MaterialID {
 	var out []MaterialID
-	for i := range l.Shared.Materials {
-		if id := l.Shared.Materials[i].ID; !has(l.Held, id) {
+	for i := range s.Shared.Materials {
+		if id := s.Shared.Materials[i].ID; !has(s.Held, id) {
 			out = append(out, id)
 		}
 	}

@@ -16,17 +16,17 @@ func (r *Record) Lists(region string, inc Version) bool {
 // current one. A replica that is rejoining after it was declared lost may not have that yet. Until
 // it does, it uses the newest non-pending material in the record that it holds, or else an unlisted
 // one, which the primary will add to the record.
-func (l *MemberState) EncryptionMaterial() MaterialID {
-	r := &l.Shared
-	if r.External() || len(l.Held) == 0 || has(l.Held, r.Current) {
+func (s *MemberState) EncryptionMaterial() MaterialID {
+	r := &s.Shared
+	if r.External() || len(s.Held) == 0 || has(s.Held, r.Current) {
 		return r.Current
 	}
 	for i := len(r.Materials) - 1; i >= 0; i-- {
-		if id := r.Materials[i].ID; id != r.Pending && has(l.Held, id) {
+		if id := r.Materials[i].ID; id != r.Pending && has(s.Held, id) {
 			return id
 		}
 	}
-	return l.Held[0]
+	return s.Held[0]
 }
 
 // survives reports whether the local key still exists after accepting record r. It normally does,
@@ -91,16 +91,16 @@ func (d *decision) reviveFamily() {
 	}
 }
 
-// ShouldReadmit reports whether the primary, whose state is l, should restore an excluded replica,
+// ShouldReadmit reports whether the primary, whose state is state, should restore an excluded replica,
 // such as one declared lost, to the key record (rule R16). s is the replica's status report. The
 // replica must still exist and must have applied the current key record, which shows that it knows
 // it was excluded.
-func ShouldReadmit(l *MemberState, s *Status) bool {
-	m := l.Shared.member(s.From)
+func ShouldReadmit(state *MemberState, s *Status) bool {
+	m := state.Shared.member(s.From)
 	if s.Applied.Less(s.Inc) { // invalid: the incarnation is newer than the sender's own record
 		return false
 	}
-	return s.State != Deleted && s.Applied == l.Shared.Version && (m == nil || m.Gone || m.Inc.Less(s.Inc))
+	return s.State != Deleted && s.Applied == state.Shared.Version && (m == nil || m.Gone || m.Inc.Less(s.Inc))
 }
 
 // readmit lists a replica in the key record again after an operator had declared it lost (fenced).

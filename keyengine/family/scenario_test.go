@@ -87,77 +87,77 @@ func runScript(t testing.TB, script string) string {
 	return s.out.String()
 }
 
-func (s *fixture) step(words []string) {
+func (f *fixture) step(words []string) {
 	switch {
 	case words[0] == "wait":
-		s.wait(words[1])
+		f.wait(words[1])
 	case words[0] == "deliver":
-		s.deliver(s.delayed[words[1]])
+		f.deliver(f.delayed[words[1]])
 	case words[0] == "forget":
-		s.regions[words[1]] = nil
+		f.regions[words[1]] = nil
 	case words[0] == "save":
-		s.saved[words[1]] = *s.local(words[1])
+		f.saved[words[1]] = *f.local(words[1])
 	case words[0] == "restore":
-		*s.local(words[1]) = s.saved[words[1]]
+		*f.local(words[1]) = f.saved[words[1]]
 	case words[0] == "show":
 		for _, name := range words[1:] {
-			s.printf("%s", s.show(name))
+			f.printf("%s", f.show(name))
 		}
 	case words[0] == "owes":
-		s.printObligations()
+		f.printObligations()
 	case words[0] == "reborn":
-		s.startLife(words[1])
+		f.startLife(words[1])
 	case words[1] == "meets":
-		s.learnLife(words[0], words[2], s.life(words[2]))
-		s.learnLife(words[2], words[0], s.life(words[0]))
+		f.learnLife(words[0], words[2], f.life(words[2]))
+		f.learnLife(words[2], words[0], f.life(words[0]))
 	case words[1] == "->" && words[3] == "question":
-		s.query(words[0], words[2], words[4:])
+		f.query(words[0], words[2], words[4:])
 	case words[1] == "->":
-		s.send(words[0], words[2], words[3], words[4:])
+		f.send(words[0], words[2], words[3], words[4:])
 	default:
-		s.apply(words[0], s.command(words[1:]))
+		f.apply(words[0], f.command(words[1:]))
 	}
 }
 
-func (s *fixture) printf(format string, args ...any) {
-	s.out.WriteString("    " + fmt.Sprintf(format, args...) + "\n")
+func (f *fixture) printf(format string, args ...any) {
+	f.out.WriteString("    " + fmt.Sprintf(format, args...) + "\n")
 }
 
-func (s *fixture) local(name string) *MemberState {
-	if s.regions[name] == nil {
-		s.regions[name] = &MemberState{}
+func (f *fixture) local(name string) *MemberState {
+	if f.regions[name] == nil {
+		f.regions[name] = &MemberState{}
 	}
-	return s.regions[name]
+	return f.regions[name]
 }
 
-func (s *fixture) wait(span string) {
+func (f *fixture) wait(span string) {
 	n, err := strconv.ParseInt(span[:len(span)-1], 10, 64)
 	if err != nil {
-		s.t.Fatalf("wait %s: %v", span, err)
+		f.t.Fatalf("wait %s: %v", span, err)
 	}
 	if strings.HasSuffix(span, "d") {
 		n *= 24
 	}
-	s.now += n * hour
+	f.now += n * hour
 }
 
-func (s *fixture) apply(name string, c Command) {
-	l := s.local(name)
-	events, err := Decide(s.env(name), l, c)
+func (f *fixture) apply(name string, c Command) {
+	l := f.local(name)
+	events, err := Decide(f.env(name), l, c)
 	if err != nil {
-		s.printf("rejected: %v", err)
+		f.printf("rejected: %v", err)
 		return
 	}
 	for _, e := range events {
 		Evolve(name, l, e)
-		s.printf("%s", Describe(e))
+		f.printf("%s", Describe(e))
 	}
 	if len(events) == 0 {
-		s.printf("nothing")
+		f.printf("nothing")
 	}
 }
 
-func (s *fixture) command(words []string) Command {
+func (f *fixture) command(words []string) Command {
 	arg := ""
 	if len(words) > 1 {
 		arg = words[1]
@@ -176,12 +176,12 @@ func (s *fixture) command(words []string) Command {
 	case "rotate-automatically":
 		return Rotate{Material: material(arg), Type: Automatic}
 	case "set-rotation":
-		days := uint16(s.number(arg))
-		return SetRotation{Rotation: Rotation{Enabled: days > 0, PeriodDays: days, NextAt: s.now + int64(days)*day}}
+		days := uint16(f.number(arg))
+		return SetRotation{Rotation: Rotation{Enabled: days > 0, PeriodDays: days, NextAt: f.now + int64(days)*day}}
 	case "schedule-deletion":
-		return ScheduleDeletion{WindowDays: uint16(s.number(arg))}
+		return ScheduleDeletion{WindowDays: uint16(f.number(arg))}
 	case "import":
-		return s.importCommand(arg, words[2:])
+		return f.importCommand(arg, words[2:])
 	case "delete-material":
 		return DeleteMaterial{Material: material(arg)}
 	case "fence":
@@ -192,27 +192,27 @@ func (s *fixture) command(words []string) Command {
 		"promote": ForcePromote{}, "tick": Tick{}, "finish": FinishCreate{},
 	}[words[0]]
 	if !ok {
-		s.t.Fatalf("unknown script command %q", words)
+		f.t.Fatalf("unknown script command %q", words)
 	}
 	return c
 }
 
-func (s *fixture) importCommand(name string, options []string) Command {
+func (f *fixture) importCommand(name string, options []string) Command {
 	c := ImportMaterial{Import: Import{ID: material(name)}}
 	for _, option := range options {
 		if option == "new" {
 			c.New = true
 			continue
 		}
-		c.Import.Expires, c.Import.ValidTo = true, s.now+int64(s.number(option))*day
+		c.Import.Expires, c.Import.ValidTo = true, f.now+int64(f.number(option))*day
 	}
 	return c
 }
 
-func (s *fixture) number(word string) int {
+func (f *fixture) number(word string) int {
 	n, err := strconv.Atoi(word)
 	if err != nil {
-		s.t.Fatal(err)
+		f.t.Fatal(err)
 	}
 	return n
 }
@@ -239,9 +239,9 @@ func material(name string) MaterialID {
 	return MaterialID{0xa0 + byte(n)}
 }
 
-func (s *fixture) send(from, to, kind string, options []string) {
-	l := s.local(from)
-	x := message{from: from, to: to, life: s.life(from)}
+func (f *fixture) send(from, to, kind string, options []string) {
+	l := f.local(from)
+	x := message{from: from, to: to, life: f.life(from)}
 	switch kind {
 	case "record":
 		c := ReceiveRecord{From: from, Record: l.Shared, Certificates: l.Certificates}
@@ -260,41 +260,41 @@ func (s *fixture) send(from, to, kind string, options []string) {
 		x.command = c
 	}
 	if i := slices.Index(options, "as"); i >= 0 {
-		s.delayed[options[i+1]] = x
+		f.delayed[options[i+1]] = x
 		return
 	}
-	s.deliver(x)
+	f.deliver(x)
 }
 
 // deliver applies a message at its destination, and notes in the transcript if the sender's key
 // record is stale.
-func (s *fixture) deliver(x message) {
-	if x.command == nil {
-		s.t.Fatal("no delayed message has that name")
+func (f *fixture) deliver(m message) {
+	if m.command == nil {
+		f.t.Fatal("no delayed message has that name")
 	}
-	if x.life < s.knownLives[x.to][x.from] {
-		s.printf("dropped: sent in an earlier life")
+	if m.life < f.knownLives[m.to][m.from] {
+		f.printf("dropped: sent in an earlier life")
 		return
 	}
-	s.learnLife(x.to, x.from, x.life)
-	s.apply(x.to, x.command)
-	if x.then != nil {
-		s.apply(x.to, x.then)
+	f.learnLife(m.to, m.from, m.life)
+	f.apply(m.to, m.command)
+	if m.then != nil {
+		f.apply(m.to, m.then)
 	}
 	version := Version{}
-	switch c := x.command.(type) {
+	switch c := m.command.(type) {
 	case ReceiveRecord:
 		version = c.Record.Version
 	case ReceiveStatus:
 		version = c.Status.Applied
 	}
-	if l := s.local(x.to); SenderIsStale(l, version) {
-		s.printf("responds with newer record %v", l.Shared.Version)
+	if l := f.local(m.to); SenderIsStale(l, version) {
+		f.printf("responds with newer record %v", l.Shared.Version)
 	}
 }
 
-func (s *fixture) show(name string) string {
-	l := s.local(name)
+func (f *fixture) show(name string) string {
+	l := f.local(name)
 	if l.Shared.Version.IsZero() {
 		return name + ": no key"
 	}
@@ -323,21 +323,21 @@ func (s *fixture) show(name string) string {
 	return b.String()
 }
 
-func (s *fixture) printObligations() {
-	names := make([]string, 0, len(s.regions))
-	for name := range s.regions {
+func (f *fixture) printObligations() {
+	names := make([]string, 0, len(f.regions))
+	for name := range f.regions {
 		names = append(names, name)
 	}
 	slices.Sort(names)
 	nothing := true
 	for _, name := range names {
-		for _, o := range Obligations(name, s.regions[name]) {
+		for _, o := range Obligations(name, f.regions[name]) {
 			kind := map[MessageKind]string{SendRecord: "record", SendStatus: "status", SendQuery: "question"}[o.Kind]
-			s.printf("%s must send %s its %s with%s", name, o.To, kind, shortIDs(MaterialsToSend(name, s.regions[name], o)))
+			f.printf("%s must send %s its %s with%s", name, o.To, kind, shortIDs(MaterialsToSend(name, f.regions[name], o)))
 			nothing = false
 		}
 	}
 	if nothing {
-		s.printf("nothing to send")
+		f.printf("nothing to send")
 	}
 }

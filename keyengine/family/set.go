@@ -112,16 +112,16 @@ func withStatus(view []Status, s Status) []Status {
 	return upsert(view, s, func(a, b Status) int { return strings.Compare(a.From, b.From) })
 }
 
-func withImport(imports []Import, m Import) []Import {
-	return upsert(imports, m, func(a, b Import) int { return a.ID.Compare(b.ID) })
+func withImport(imports []Import, imp Import) []Import {
+	return upsert(imports, imp, func(a, b Import) int { return a.ID.Compare(b.ID) })
 }
 
 // status returns the last status report received from the replica in Region from, or nil. Callers
 // must not modify it.
-func (l *MemberState) status(from string) *Status {
-	for i := range l.Statuses {
-		if l.Statuses[i].From == from {
-			return &l.Statuses[i]
+func (s *MemberState) status(from string) *Status {
+	for i := range s.Statuses {
+		if s.Statuses[i].From == from {
+			return &s.Statuses[i]
 		}
 	}
 	return nil
@@ -150,7 +150,7 @@ func withCertificates(certificates, more []Certificate) []Certificate {
 func missingCertificates(certificates, offered []Certificate) []Certificate {
 	var out []Certificate
 	for _, c := range offered {
-		same := func(k Certificate) bool { return k.firstVersion() == c.firstVersion() }
+		same := func(other Certificate) bool { return other.firstVersion() == c.firstVersion() }
 		if !slices.ContainsFunc(certificates, same) && !slices.ContainsFunc(out, same) {
 			out = append(out, c)
 		}

@@ -76,26 +76,26 @@ func rejectedIn(op string) stateSet {
 
 // Allows returns a [*Rejection] if the key does not exist or its state forbids operation op, such
 // as "Encrypt", and nil otherwise.
-func (l *MemberState) Allows(op string) error {
-	if err := l.mustExist(); err != nil {
+func (s *MemberState) Allows(op string) error {
+	if err := s.mustExist(); err != nil {
 		return err
 	}
 	switch rejected := rejectedIn(op); {
-	case rejected&(1<<l.State) != 0 && op == "CancelKeyDeletion":
-		return &Rejection{Cause: NotPendingDeletion, State: l.State}
-	case rejected&(1<<l.State) != 0:
-		return &Rejection{Cause: CauseOf(l.State), State: l.State}
-	case rejected&onUpdating != 0 && l.Updating:
+	case rejected&(1<<s.State) != 0 && op == "CancelKeyDeletion":
+		return &Rejection{Cause: NotPendingDeletion, State: s.State}
+	case rejected&(1<<s.State) != 0:
+		return &Rejection{Cause: CauseOf(s.State), State: s.State}
+	case rejected&onUpdating != 0 && s.Updating:
 		return reject(StateUpdating)
 	}
 	return nil
 }
 
-func (l *MemberState) mustExist() error {
+func (s *MemberState) mustExist() error {
 	switch {
-	case l.Orphan:
+	case s.Orphan:
 		return reject(StateOrphan)
-	case !l.Live():
+	case !s.Live():
 		return reject(NotFound)
 	}
 	return nil

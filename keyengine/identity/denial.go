@@ -8,16 +8,16 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/policy"
 )
 
-// denial records the failed check q of an STS request, whose Context is values.
-func denial(q *policy.Request, values policy.Values, d policy.Decision) *kmsapi.Denial {
+// denial records the failed check r of an STS request, whose Context is values.
+func denial(r *policy.Request, values policy.Values, d policy.Decision) *kmsapi.Denial {
 	const maxKeyBytes = 512 // each key of a web identity repeats the token's issuer, which can be very long
 	values = maps.Clone(values)
 	maps.DeleteFunc(values, func(key string, v []string) bool { return len(v) == 0 || len(key) > maxKeyBytes })
 	return &kmsapi.Denial{
 		Check:    kmsapi.CheckSession,
-		Action:   q.Action,
-		Resource: q.Resource.ARN,
-		AtMillis: q.Now,
+		Action:   r.Action,
+		Resource: r.Resource.ARN,
+		AtMillis: r.Now,
 		Reason:   d.Reason.String(),
 		Context:  values,
 	}

@@ -8,7 +8,7 @@ import (
 // GetFederationToken validates and authorizes an STS GetFederationToken request, whose Name is
 // in.SessionName. Of the other fields, it uses only the session policies and tags. The returned
 // session does not have an access key or timestamps yet.
-func (d *Directory) GetFederationToken(m RequestContext, c *Caller, in AssumeRole) (*Session, *kmsapi.Error) {
+func (d *Directory) GetFederationToken(r RequestContext, c *Caller, in AssumeRole) (*Session, *kmsapi.Error) {
 	if len(in.SessionName) < 2 || !validName(in.SessionName, 32) {
 		return nil, invalid(in.SessionName,
 			"name", "Member must satisfy regular expression pattern: [\\w+=,.@-]* and have length between 2 and 32")
@@ -23,8 +23,8 @@ func (d *Directory) GetFederationToken(m RequestContext, c *Caller, in AssumeRol
 	}
 	policies := c.Policies
 	policies.IdentityOnly = true
-	resource := policy.Resource{ARN: federatedARN(m.Partition, a.id, in.SessionName), Account: a.id}
-	if apiErr := d.authorizeSession(m, c, &in, "sts:GetFederationToken", resource, &policies); apiErr != nil {
+	resource := policy.Resource{ARN: federatedARN(r.Partition, a.id, in.SessionName), Account: a.id}
+	if apiErr := d.authorizeSession(r, c, &in, "sts:GetFederationToken", resource, &policies); apiErr != nil {
 		return nil, apiErr
 	}
 	session.Account, session.Issuer = a.id, c.AccessKeyID

@@ -155,7 +155,7 @@ func (t *WebToken) Caller(partition, roleARN string) *Caller {
 
 // AssumeRoleWithWebIdentity validates a request and authorizes it by the role's trust policy alone.
 // The returned session does not have an access key or timestamps yet.
-func (d *Directory) AssumeRoleWithWebIdentity(m RequestContext, t *WebToken, in AssumeRole) (*Session, *kmsapi.Error) {
+func (d *Directory) AssumeRoleWithWebIdentity(c RequestContext, t *WebToken, in AssumeRole) (*Session, *kmsapi.Error) {
 	const action = "sts:AssumeRoleWithWebIdentity"
 	session, apiErr := in.check()
 	if apiErr != nil {
@@ -169,13 +169,13 @@ func (d *Directory) AssumeRoleWithWebIdentity(m RequestContext, t *WebToken, in 
 		return nil, kmsapi.Errorf(invalidIdentityToken,
 			"The claim %s does not list the role %s", rolesClaim, excerpt(in.RoleARN))
 	}
-	account, role, ok := d.roleByARN(m.Partition, in.RoleARN)
+	account, role, ok := d.roleByARN(c.Partition, in.RoleARN)
 	if !ok {
 		return nil, kmsapi.Errorf(AccessDenied,
 			"Not authorized to perform %s: there is no role %s", action, excerpt(in.RoleARN))
 	}
-	caller := t.Caller(m.Partition, in.RoleARN) // the token's subject, as a federated principal
-	conditions := d.sessionConditions(m, account.id)
+	caller := t.Caller(c.Partition, in.RoleARN) // the token's subject, as a federated principal
+	conditions := d.sessionConditions(c, account.id)
 	t.addConditionKeys(conditions)
 	conditions.Set("sts:RoleSessionName", in.SessionName)
 	conditions.Set("aws:FederatedProvider", caller.Attrs.Provider)
@@ -183,7 +183,7 @@ func (d *Directory) AssumeRoleWithWebIdentity(m RequestContext, t *WebToken, in 
 		conditions.Set("sts:RoleAuthorizedByIdp", "true")
 	}
 	request := policy.Request{
-		Principal: &caller.Attrs, Action: action, Region: m.Region, Now: m.Now, Context: conditions,
+		Principal: &caller.Attrs, Action: action, Region: c.Region, Now: c.Now, Context: conditions,
 		Resource: policy.Resource{ARN: in.RoleARN, Account: account.id, Tags: role.tags},
 	}
 	if decision := policy.Evaluate(&request, &policy.Policies{Resource: role.trust.Document}); !decision.Allowed {

@@ -26,11 +26,11 @@ func Errorf(code, format string, args ...any) *Error {
 }
 
 // Error implements error.
-func (f *Error) Error() string {
-	if f.Message == "" {
-		return f.Code
+func (err *Error) Error() string {
+	if err.Message == "" {
+		return err.Code
 	}
-	return f.Code + ": " + f.Message
+	return err.Code + ": " + err.Message
 }
 
 // Common error codes that any operation may return. The service model does not list them.
@@ -50,20 +50,20 @@ const (
 
 // StatusCode returns the HTTP status of the error: by default 400 for client errors, and 5xx, which
 // SDKs retry, for server errors.
-func (f *Error) StatusCode() int {
+func (err *Error) StatusCode() int {
 	switch {
-	case f.Status != 0:
-		return f.Status
-	case f.Code == DependencyTimeoutException:
+	case err.Status != 0:
+		return err.Status
+	case err.Code == DependencyTimeoutException:
 		return 503
-	case f.Retryable():
+	case err.Retryable():
 		return 500
 	}
 	return 400
 }
 
 // Retryable reports whether the service model marks the error code as a server error.
-func (f *Error) Retryable() bool { return isServerError(f.Code) }
+func (err *Error) Retryable() bool { return isServerError(err.Code) }
 
 // errorBody is the JSON body of an error response.
 type errorBody struct {
@@ -74,10 +74,10 @@ type errorBody struct {
 
 // Body encodes the error as AWS does: an empty message is omitted, <, > and & are not escaped, and
 // AccessDeniedException and SerializationException capitalize the "Message" key.
-func (f *Error) Body() []byte {
-	body := errorBody{Type: f.Code, Message: f.Message}
-	if f.Code == AccessDeniedException || f.Code == SerializationException {
-		body = errorBody{Type: f.Code, Capital: f.Message}
+func (err *Error) Body() []byte {
+	body := errorBody{Type: err.Code, Message: err.Message}
+	if err.Code == AccessDeniedException || err.Code == SerializationException {
+		body = errorBody{Type: err.Code, Capital: err.Message}
 	}
 	var text bytes.Buffer
 	e := json.NewEncoder(&text)

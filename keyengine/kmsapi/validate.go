@@ -66,12 +66,12 @@ func Validate(in Input) error {
 		"%d validation error%s detected: %s", v.count, plural, strings.Join(v.findings, "; "))
 }
 
-// structure validates each field of s. at is the prefix of the field paths in error messages.
-func (v *violations) structure(s reflect.Value, at string) {
-	members := structures[s.Type()]
+// structure validates each field of value. at is the prefix of the field paths in error messages.
+func (v *violations) structure(value reflect.Value, at string) {
+	members := structures[value.Type()]
 	for i := range members {
 		m := &members[i]
-		if f := s.Field(m.field); !f.IsNil() {
+		if f := value.Field(m.field); !f.IsNil() {
 			v.value(reflect.Indirect(f), at+m.path, m)
 		} else if m.required && m.rule.secret {
 			v.add(at+m.path, "", "Member must not be null")
@@ -81,32 +81,32 @@ func (v *violations) structure(s reflect.Value, at string) {
 	}
 }
 
-// value checks f, a request field that is present, against the constraints in m, and adds each
+// value checks value, a request field that is present, against the constraints in m, and adds each
 // violation to v. path names the field in messages, in AWS's notation, such as tags.1.member.tagKey.
-func (v *violations) value(f reflect.Value, path string, m *member) {
-	switch f.Kind() {
+func (v *violations) value(value reflect.Value, path string, m *member) {
+	switch value.Kind() {
 	case reflect.Struct:
-		v.structure(f, path+".")
+		v.structure(value, path+".")
 	case reflect.String:
-		for _, message := range m.rule.violatedBy(f.String()) {
-			v.add(path, m.rule.show(f.String()), message)
+		for _, message := range m.rule.violatedBy(value.String()) {
+			v.add(path, m.rule.show(value.String()), message)
 		}
 	case reflect.Int32:
-		for _, message := range m.rule.checkBounds(int(f.Int()), "value") {
-			v.add(path, m.rule.show(strconv.FormatInt(f.Int(), 10)), message)
+		for _, message := range m.rule.checkBounds(int(value.Int()), "value") {
+			v.add(path, m.rule.show(strconv.FormatInt(value.Int(), 10)), message)
 		}
 	case reflect.Slice:
-		switch f.Type().Elem().Kind() {
+		switch value.Type().Elem().Kind() {
 		case reflect.Struct:
-			for i := range f.Len() {
-				v.structure(f.Index(i), path+"."+strconv.Itoa(i+1)+".member.")
+			for i := range value.Len() {
+				v.structure(value.Index(i), path+"."+strconv.Itoa(i+1)+".member.")
 			}
 		case reflect.Uint8: // a blob, whose value is never shown
-			for _, message := range m.rule.checkBounds(f.Len(), "length") {
+			for _, message := range m.rule.checkBounds(value.Len(), "length") {
 				v.add(path, "", message)
 			}
 		case reflect.String:
-			v.stringList(f, path, m)
+			v.stringList(value, path, m)
 		}
 	}
 }

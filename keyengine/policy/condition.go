@@ -61,27 +61,27 @@ func compileCondition(c *Condition, variables bool) (compiledCondition, error) {
 // Without a set operator (ForAllValues, ForAnyValue), a multivalued key that is present satisfies no comparison, not
 // even a negated one. Another key can have several values too, such as those of tags whose names differ only in case.
 // An Allow then requires all of them to match, and a Deny requires one.
-func (t *compiledCondition) holds(e *evaluation, deny bool) bool {
-	if t.isConstant() {
-		return t.holdsIfAbsent() // before the lookup, so that the result is certain even if the key is unknown
+func (cc *compiledCondition) holds(e *evaluation, deny bool) bool {
+	if cc.isConstant() {
+		return cc.holdsIfAbsent() // before the lookup, so that the result is certain even if the key is unknown
 	}
 	var buf [1]string // storage for a single value, which saves lookup an allocation
-	values := e.lookup(t.key, &buf)
-	if t.compare == nullCheck {
-		return t.isAbsent(len(values) == 0)
+	values := e.lookup(cc.key, &buf)
+	if cc.compare == nullCheck {
+		return cc.isAbsent(len(values) == 0)
 	}
 	if len(values) == 0 {
-		return t.holdsIfAbsent()
+		return cc.holdsIfAbsent()
 	}
-	if t.lacksSet {
+	if cc.lacksSet {
 		return false
 	}
-	oneSuffices := t.set == forAny || (t.set == noSet && deny)
+	oneSuffices := cc.set == forAny || (cc.set == noSet && deny)
 	for _, v := range values {
-		if !e.spend(len(t.operands) * t.cost(v)) {
+		if !e.spend(len(cc.operands) * cc.cost(v)) {
 			return false // over the work budget, so the request is denied with TooManySteps
 		}
-		matched := t.matches(e, v, deny)
+		matched := cc.matches(e, v, deny)
 		if oneSuffices && matched {
 			return true
 		}
@@ -94,57 +94,57 @@ func (t *compiledCondition) holds(e *evaluation, deny bool) bool {
 }
 
 // isConstant reports whether the condition has the same result for every request.
-func (t *compiledCondition) isConstant() bool {
+func (cc *compiledCondition) isConstant() bool {
 	switch {
-	case t.lacksSet:
-		return !t.holdsIfAbsent()
-	case len(t.operands) == 0: // no value matches, so a key that is present satisfies only a negated operator
-		return t.negated == t.holdsIfAbsent()
+	case cc.lacksSet:
+		return !cc.holdsIfAbsent()
+	case len(cc.operands) == 0: // no value matches, so a key that is present satisfies only a negated operator
+		return cc.negated == cc.holdsIfAbsent()
 	}
 	return false
 }
 
 // holdsIfAbsent reports whether a request without the key satisfies the comparison.
-func (t *compiledCondition) holdsIfAbsent() bool {
-	return t.ifExists || t.set == forAll || (t.set == noSet && t.negated)
+func (cc *compiledCondition) holdsIfAbsent() bool {
+	return cc.ifExists || cc.set == forAll || (cc.set == noSet && cc.negated)
 }
 
 // matches reports whether a request value matches any of the condition's values. A negated operator
 // inverts the result.
-func (t *compiledCondition) matches(e *evaluation, value string, deny bool) bool {
-	if t.strictARN && len(t.operands) > 0 {
-		return t.matchesStrictARN(e, value, deny)
+func (cc *compiledCondition) matches(e *evaluation, value string, deny bool) bool {
+	if cc.strictARN && len(cc.operands) > 0 {
+		return cc.matchesStrictARN(e, value, deny)
 	}
-	for i := range t.operands {
-		if t.operator.holds(e, &t.operands[i], value) {
-			return !t.negated
+	for i := range cc.operands {
+		if cc.operator.holds(e, &cc.operands[i], value) {
+			return !cc.negated
 		}
 	}
-	return t.negated
+	return cc.negated
 }
 
 // matchesStrictARN is like matches, but treats values that are not ARNs as IAM does, whether or not the operator is
 // negated. Such a request value never satisfies the condition. The condition's own values are tried in order, and
 // reaching one that is not an ARN decides against the caller: an Allow does not apply, and a Deny does.
-func (t *compiledCondition) matchesStrictARN(e *evaluation, value string, deny bool) bool {
+func (cc *compiledCondition) matchesStrictARN(e *evaluation, value string, deny bool) bool {
 	if _, isARN := cutARN(value); !isARN {
 		return false
 	}
-	for i := range t.operands {
-		o := &t.operands[i]
-		if t.operator.holds(e, o, value) {
-			return !t.negated
+	for i := range cc.operands {
+		o := &cc.operands[i]
+		if cc.operator.holds(e, o, value) {
+			return !cc.negated
 		}
 		if o.isMalformedARN(e) {
 			return deny
 		}
 	}
-	return t.negated
+	return cc.negated
 }
 
-func (t *compiledCondition) isAbsent(absent bool) bool {
-	for i := range t.operands {
-		if (t.operands[i].text == "true") == absent {
+func (cc *compiledCondition) isAbsent(absent bool) bool {
+	for i := range cc.operands {
+		if (cc.operands[i].text == "true") == absent {
 			return true
 		}
 	}

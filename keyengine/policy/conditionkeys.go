@@ -41,35 +41,35 @@ func (d *Document) Warnings() (warnings []string) {
 	return warnings
 }
 
-// appendWarnings appends the warnings about the conditions of the statement at w.
-func (r *rule) appendWarnings(warnings []string, w Location) []string {
+// appendWarnings appends the warnings about the conditions of the statement at l.
+func (r *rule) appendWarnings(warnings []string, l Location) []string {
 	for _, c := range r.conditions {
 		problem := cmp.Or(c.setProblem(), c.arnProblem(r.deny))
 		if problem != "" && len(warnings) < MaxNearMisses {
-			warnings = append(warnings, fmt.Sprintf("%v: %s %s %s", w, c.source.Operator, c.source.Key, problem))
+			warnings = append(warnings, fmt.Sprintf("%v: %s %s %s", l, c.source.Operator, c.source.Key, problem))
 		}
 	}
 	return warnings
 }
 
 // setProblem describes the effect of a missing set operator, or returns "".
-func (t *compiledCondition) setProblem() string {
+func (cc *compiledCondition) setProblem() string {
 	const reason = ", because a multivalued key needs the set operator ForAnyValue or ForAllValues"
 	switch {
-	case !t.lacksSet:
+	case !cc.lacksSet:
 		return ""
-	case t.holdsIfAbsent():
+	case cc.holdsIfAbsent():
 		return "can never match a request that has the key" + reason
 	}
 	return "can never match" + reason
 }
 
 // arnProblem describes the effect of an ARN operator's first value that is not an ARN, or returns "".
-func (t *compiledCondition) arnProblem(deny bool) string {
-	if t.compare != likeARN {
+func (cc *compiledCondition) arnProblem(deny bool) string {
+	if cc.compare != likeARN {
 		return ""
 	}
-	for i, o := range t.operands {
+	for i, o := range cc.operands {
 		hasVariables := o.pattern.parts != nil
 		if o.isARN || hasVariables || matchesEverything(o.pattern.text) {
 			continue
@@ -77,14 +77,14 @@ func (t *compiledCondition) arnProblem(deny bool) string {
 
 		var effect string
 		switch {
-		case !t.strictARN || resemblesARN(o.pattern.text):
+		case !cc.strictARN || resemblesARN(o.pattern.text):
 			effect = "it matches nothing here, but AWS may reject the policy or deny the request"
 		case deny:
 			effect = "IAM would not store the policy, and the Deny applies to every ARN that no earlier value matches"
 		default:
 			effect = "IAM would not store the policy, and the Allow fails for every ARN that no earlier value matches"
 		}
-		return fmt.Sprintf("has the value %.64q, which is not an ARN: %s", t.source.Values[i], effect)
+		return fmt.Sprintf("has the value %.64q, which is not an ARN: %s", cc.source.Values[i], effect)
 	}
 	return ""
 }

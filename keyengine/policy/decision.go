@@ -99,25 +99,25 @@ func DeniedBy(message string) string {
 }
 
 // String describes the location for display.
-func (w Location) String() string {
-	if w.Layer == LayerGrant {
-		return "grant " + w.Grant
+func (l Location) String() string {
+	if l.Layer == LayerGrant {
+		return "grant " + l.Grant
 	}
-	s := w.Layer.Name()
-	if w.Level > 0 {
-		s += fmt.Sprintf(" of level %d", w.Level)
+	s := l.Layer.Name()
+	if l.Level > 0 {
+		s += fmt.Sprintf(" of level %d", l.Level)
 	}
-	if w.Policy != "" {
-		s += " " + w.Policy
+	if l.Policy != "" {
+		s += " " + l.Policy
 	}
-	if w.Statement > 0 {
-		s += fmt.Sprintf(", statement %d", w.Statement)
+	if l.Statement > 0 {
+		s += fmt.Sprintf(", statement %d", l.Statement)
 	}
-	if w.Sid != "" {
-		s += fmt.Sprintf(" (%s)", w.Sid)
+	if l.Sid != "" {
+		s += fmt.Sprintf(" (%s)", l.Sid)
 	}
-	if w.Line > 0 {
-		s += fmt.Sprintf(", line %d", w.Line)
+	if l.Line > 0 {
+		s += fmt.Sprintf(", line %d", l.Line)
 	}
 	return s
 }

@@ -63,10 +63,10 @@ func TestDecisions(t *testing.T) {
 	t.Logf("%d cases", total)
 }
 
-func (d *tableRunner) read(file string) {
+func (tr *tableRunner) read(file string) {
 	f, err := os.Open(file)
 	if err != nil {
-		d.t.Fatal(err)
+		tr.t.Fatal(err)
 	}
 	defer f.Close()
 	var name, kind string      // name and type of the policy being parsed
@@ -74,7 +74,7 @@ func (d *tableRunner) read(file string) {
 	var columns, head []string // current matrix: its key policies, and its operation and settings
 	finish := func() {
 		if name != "" {
-			d.define(kind, name, statements)
+			tr.define(kind, name, statements)
 		}
 		name, statements = "", nil
 	}
@@ -91,17 +91,17 @@ func (d *tableRunner) read(file string) {
 			columns, head = nil, nil
 			switch words[0] {
 			case "because":
-				d.because = strings.Join(words[1:], " ")
+				tr.because = strings.Join(words[1:], " ")
 			case "key", "iam", "trust":
 				kind, name = words[0], words[1]
 			case "grant":
-				d.grants[words[1]] = readGrant(words[2:])
+				tr.grants[words[1]] = readGrant(words[2:])
 			case "given":
-				d.given = words[1:]
+				tr.given = words[1:]
 			case "matrix":
 				head = words[1:]
 			default:
-				d.t.Fatalf("%s: %s", at, line)
+				tr.t.Fatalf("%s: %s", at, line)
 			}
 			continue
 		}
@@ -113,32 +113,32 @@ func (d *tableRunner) read(file string) {
 		case head != nil:
 			for i, want := range words[1:] {
 				settings := append(slices.Clone(head[1:]), "key="+columns[i])
-				d.decide(at, words[0], head[0], settings, want, "")
+				tr.decide(at, words[0], head[0], settings, want, "")
 			}
 		default:
 			arrow := slices.Index(words, "->")
 			if arrow < 2 {
-				d.t.Fatalf("%s: no case: %s", at, line)
+				tr.t.Fatalf("%s: no case: %s", at, line)
 			}
 			by := strings.Join(words[arrow+2:], " ")
-			d.decide(at, words[0], words[1], words[2:arrow], words[arrow+1], by)
+			tr.decide(at, words[0], words[1], words[2:arrow], words[arrow+1], by)
 		}
 	}
 	finish()
 }
 
 // define encodes a test policy as JSON and parses it with the public API.
-func (d *tableRunner) define(kind, name string, statements []any) {
+func (tr *tableRunner) define(kind, name string, statements []any) {
 	text, err := json.Marshal(map[string]any{"Version": "2012-10-17", "Statement": statements})
 	if err != nil {
-		d.t.Fatal(err)
+		tr.t.Fatal(err)
 	}
 	parse := map[string]func(string) (*policy.Document, error){"key": policy.Parse, "iam": policy.ParseIdentity, "trust": policy.ParseTrust}[kind]
-	if d.policies[name] != nil {
-		d.t.Fatalf("%s is defined twice", name)
+	if tr.policies[name] != nil {
+		tr.t.Fatalf("%s is defined twice", name)
 	}
-	if d.policies[name], err = parse(escaped(string(text))); err != nil {
-		d.t.Fatalf("%s: %v\n%s", name, err, text)
+	if tr.policies[name], err = parse(escaped(string(text))); err != nil {
+		tr.t.Fatalf("%s: %v\n%s", name, err, text)
 	}
 }
 
@@ -314,42 +314,42 @@ func (b byGrantee) add(id, grantee string, g policy.Grant) {
 }
 
 // decide evaluates one test case and compares the decision with want.
-func (d *tableRunner) decide(at, who, op string, settings []string, want, by string) {
-	d.t.Helper()
-	d.cases++
-	if d.because == "" {
-		d.t.Errorf("%s: no source and no reason", at)
+func (tr *tableRunner) decide(at, who, op string, settings []string, want, by string) {
+	tr.t.Helper()
+	tr.cases++
+	if tr.because == "" {
+		tr.t.Errorf("%s: no source and no reason", at)
 	}
 	if !strings.Contains(op, ":") {
 		op = "kms:" + op
 	}
-	r, p := d.call(at, who, op, append(slices.Clone(d.given), settings...))
+	r, p := tr.call(at, who, op, append(slices.Clone(tr.given), settings...))
 	got := policy.Explain(r, p)
 	plain := policy.Evaluate(r, p)
 	if got.Allowed != plain.Allowed {
-		d.t.Errorf("%s: Allowed is %t from Explain, but %t from Evaluate", at, got.Allowed, plain.Allowed)
+		tr.t.Errorf("%s: Allowed is %t from Explain, but %t from Evaluate", at, got.Allowed, plain.Allowed)
 	}
 	if got.Reason != plain.Reason {
-		d.t.Errorf("%s: Reason is %v from Explain, but %v from Evaluate", at, got.Reason, plain.Reason)
+		tr.t.Errorf("%s: Reason is %v from Explain, but %v from Evaluate", at, got.Reason, plain.Reason)
 	}
 	if got.By != plain.By {
-		d.t.Errorf("%s: By is %+v from Explain, but %+v from Evaluate", at, got.By, plain.By)
+		tr.t.Errorf("%s: By is %+v from Explain, but %+v from Evaluate", at, got.By, plain.By)
 	}
 	if got.Via != plain.Via {
-		d.t.Errorf("%s: Via is %+v from Explain, but %+v from Evaluate", at, got.Via, plain.Via)
+		tr.t.Errorf("%s: Via is %+v from Explain, but %+v from Evaluate", at, got.Via, plain.Via)
 	}
 	if got.Reason.String() != want {
-		d.t.Errorf("%s: %s %s: %v by %v, want %s\n\tbecause %s\n\tnear: %v", at, who, op, got.Reason, got.By, want, d.because, got.NearMisses)
+		tr.t.Errorf("%s: %s %s: %v by %v, want %s\n\tbecause %s\n\tnear: %v", at, who, op, got.Reason, got.By, want, tr.because, got.NearMisses)
 	}
 	if got.Allowed != (got.Reason <= policy.ByGrant) {
-		d.t.Errorf("%s: allowed %t for the reason %v", at, got.Allowed, got.Reason)
+		tr.t.Errorf("%s: allowed %t for the reason %v", at, got.Allowed, got.Reason)
 	}
 	if by != "" && by != got.By.String() {
-		d.t.Errorf("%s: by %q, want %q", at, got.By, by)
+		tr.t.Errorf("%s: by %q, want %q", at, got.By, by)
 	}
 }
 
-func (d *tableRunner) call(at, who, op string, settings []string) (*policy.Request, *policy.Policies) {
+func (tr *tableRunner) call(at, who, op string, settings []string) (*policy.Request, *policy.Policies) {
 	values, grants := policy.Values{}, byGrantee{}
 	r := &policy.Request{Principal: caller(who), Action: op, Region: "us-east-1", Now: 1_750_000_000_000, Context: values}
 	r.Resource.Account = accountA
@@ -357,27 +357,27 @@ func (d *tableRunner) call(at, who, op string, settings []string) (*policy.Reque
 	for _, s := range settings {
 		name, value, ok := strings.Cut(s, "=")
 		if !ok {
-			d.t.Fatalf("%s: setting %q", at, s)
+			tr.t.Fatalf("%s: setting %q", at, s)
 		}
 		switch name {
 		case "key":
-			p.Resource, p.IdentityOnly = d.document(at, value), value == "none"
+			p.Resource, p.IdentityOnly = tr.document(at, value), value == "none"
 		case "iam":
-			p.Identity = d.attached(at, value)
+			p.Identity = tr.attached(at, value)
 		case "session":
-			p.Session = d.attached(at, value)
+			p.Session = tr.attached(at, value)
 		case "boundary":
-			p.Boundary = &d.attached(at, value)[0]
+			p.Boundary = &tr.attached(at, value)[0]
 		case "scp":
 			p.Service = nil
 			for level := range strings.SplitSeq(value, "/") {
-				p.Service = append(p.Service, d.attached(at, level))
+				p.Service = append(p.Service, tr.attached(at, level))
 			}
 		case "grant":
 			for id := range strings.SplitSeq(value, "|") {
-				g := d.grants[id]
+				g := tr.grants[id]
 				if g == nil {
-					d.t.Fatalf("%s: no grant %s", at, id)
+					tr.t.Fatalf("%s: no grant %s", at, id)
 				}
 				grants.add(id, g.Grantee, g)
 			}
@@ -424,21 +424,21 @@ func setOperator(r *policy.Request, values policy.Values, name, value string) {
 	}
 }
 
-func (d *tableRunner) document(at, name string) *policy.Document {
+func (tr *tableRunner) document(at, name string) *policy.Document {
 	if name == "none" {
 		return nil
 	}
-	doc := d.policies[name]
+	doc := tr.policies[name]
 	if doc == nil {
-		d.t.Fatalf("%s: no policy %s", at, name)
+		tr.t.Fatalf("%s: no policy %s", at, name)
 	}
 	return doc
 }
 
-func (d *tableRunner) attached(at, names string) []policy.Attached {
+func (tr *tableRunner) attached(at, names string) []policy.Attached {
 	var list []policy.Attached
 	for name := range strings.SplitSeq(names, "|") {
-		if doc := d.document(at, name); doc != nil {
+		if doc := tr.document(at, name); doc != nil {
 			list = append(list, policy.Attached{Name: name, Document: doc})
 		}
 	}

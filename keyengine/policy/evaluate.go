@@ -61,8 +61,8 @@ type layerResult struct {
 	deny  Location // zero if no Deny matches
 }
 
-func (f *layerResult) allows() bool { return f.allow.Statement > 0 }
-func (f *layerResult) denies() bool { return f.deny.Statement > 0 }
+func (r *layerResult) allows() bool { return r.allow.Statement > 0 }
+func (r *layerResult) denies() bool { return r.deny.Statement > 0 }
 
 // resourceResult is the result of evaluating a resource-based policy.
 type resourceResult struct {
@@ -145,24 +145,24 @@ func (e *evaluation) attached(l Layer, list []Attached) layerResult {
 	return f
 }
 
-// evaluatePolicy evaluates a policy that has no Principal elements and updates f. After the first
+// evaluatePolicy evaluates a policy that has no Principal elements and updates result. After the first
 // matching Allow, it checks only Deny statements.
-func (e *evaluation) evaluatePolicy(l Layer, a Attached, f *layerResult) {
+func (e *evaluation) evaluatePolicy(l Layer, a Attached, result *layerResult) {
 	if a.Document == nil {
 		return
 	}
 	for i := range a.rules {
 		r := &a.rules[i]
-		if (!r.deny && f.allows()) || f.denies() {
+		if (!r.deny && result.allows()) || result.denies() {
 			continue
 		}
 		if !r.covers(e) || !r.conditionsHold(e) {
 			continue
 		}
 		if r.deny {
-			f.deny = a.location(l, a.Name, i)
+			result.deny = a.location(l, a.Name, i)
 		} else {
-			f.allow = a.location(l, a.Name, i)
+			result.allow = a.location(l, a.Name, i)
 		}
 	}
 }

@@ -36,32 +36,32 @@ type explanation struct {
 	e *evaluation
 }
 
-func (x *explanation) add(n NearMiss) {
-	if len(x.NearMisses) < MaxNearMisses {
-		x.NearMisses = append(x.NearMisses, n)
+func (e *explanation) add(n NearMiss) {
+	if len(e.NearMisses) < MaxNearMisses {
+		e.NearMisses = append(e.NearMisses, n)
 	}
 }
 
-func (x *explanation) read(l Layer, level int, list []Attached) {
+func (e *explanation) read(l Layer, level int, list []Attached) {
 	for _, a := range list {
 		if a.Document == nil {
 			continue
 		}
 		for i := range a.rules {
-			parts, failed := a.rules[i].failures(x.e, &a.Statements[i])
+			parts, failed := a.rules[i].failures(e.e, &a.Statements[i])
 			w := a.location(l, a.Name, i)
 			w.Level = level
-			x.noteTraps(&a.rules[i], &a.Statements[i], w)
+			e.noteTraps(&a.rules[i], &a.Statements[i], w)
 			switch {
 			case parts == 1:
-				x.add(NearMiss{Location: w, Deny: a.rules[i].deny, Failed: failed})
-			case parts == 0 && w == x.By:
-				if r := &a.rules[i]; r.deny && r.notPrincipals && exempts(r.principals, x.e.Principal) {
+				e.add(NearMiss{Location: w, Deny: a.rules[i].deny, Failed: failed})
+			case parts == 0 && w == e.By:
+				if r := &a.rules[i]; r.deny && r.notPrincipals && exempts(r.principals, e.e.Principal) {
 					const reason = "NotPrincipal exempts no caller that has a permissions boundary"
-					x.Conditions = append(x.Conditions, reason)
+					e.Conditions = append(e.Conditions, reason)
 				}
 				for j, c := range a.Statements[i].Conditions {
-					x.Conditions = append(x.Conditions, a.rules[i].conditions[j].describe(x.e, &c))
+					e.Conditions = append(e.Conditions, a.rules[i].conditions[j].describe(e.e, &c))
 				}
 			}
 		}
@@ -70,18 +70,18 @@ func (x *explanation) read(l Layer, level int, list []Attached) {
 
 // noteTraps records the warnings and unsupported condition keys of a statement about the request's action
 // and caller. It skips keys to which the request gives a value, as a simulated request can.
-func (x *explanation) noteTraps(r *rule, s *Statement, w Location) {
-	otherPrincipal := len(r.principals) > 0 && r.matchPrincipal(x.e) == matchNone
-	if otherPrincipal || !r.coversAction(x.e) {
+func (e *explanation) noteTraps(r *rule, s *Statement, l Location) {
+	otherPrincipal := len(r.principals) > 0 && r.matchPrincipal(e.e) == matchNone
+	if otherPrincipal || !r.coversAction(e.e) {
 		return
 	}
-	x.Warnings = r.appendWarnings(x.Warnings, w)
+	e.Warnings = r.appendWarnings(e.Warnings, l)
 	var buf [1]string
 	for _, key := range s.unsupportedKeys() {
 		lower := strings.ToLower(key)
 		setBySTS := infoOf(lower).typ != ""
-		if !setBySTS && len(x.e.lookup(lower, &buf)) == 0 {
-			x.Unsupported = appendKey(x.Unsupported, key)
+		if !setBySTS && len(e.e.lookup(lower, &buf)) == 0 {
+			e.Unsupported = appendKey(e.Unsupported, key)
 		}
 	}
 }
@@ -131,30 +131,30 @@ func (r *rule) recreatedHint(p *Principal) string {
 }
 
 // describe returns the text of a condition, followed by the request's value.
-func (t *compiledCondition) describe(e *evaluation, c *Condition) string {
+func (cc *compiledCondition) describe(e *evaluation, c *Condition) string {
 	var buf [1]string
 	is := "absent"
-	if values := e.lookup(t.key, &buf); len(values) > 0 {
+	if values := e.lookup(cc.key, &buf); len(values) > 0 {
 		is = quoted(values)
-	} else if ActionLacksKey(e.Action, t.key) {
+	} else if ActionLacksKey(e.Action, cc.key) {
 		is = "absent from every request for " + e.Action
 	}
 	return fmt.Sprintf("condition %s %s %s: it is %s", c.Operator, c.Key, cmp.Or(quoted(c.Values), "[]"), is)
 }
 
 // grants adds a near miss for each of the caller's grants that does not cover the request.
-func (x *explanation) grants() {
-	op, ok := strings.CutPrefix(x.e.Action, "kms:")
-	if !ok || x.e.policies.Grants == nil {
+func (e *explanation) grants() {
+	op, ok := strings.CutPrefix(e.e.Action, "kms:")
+	if !ok || e.e.policies.Grants == nil {
 		return
 	}
-	for _, g := range x.e.Principal.grantees() {
-		for id, grant := range x.e.policies.Grants.To(g.name) {
-			if len(x.NearMisses) == MaxNearMisses {
+	for _, g := range e.e.Principal.grantees() {
+		for id, grant := range e.e.policies.Grants.To(g.name) {
+			if len(e.NearMisses) == MaxNearMisses {
 				return
 			}
-			if why := grant.WhyNot(op, x.e.EncryptionContext); why != "" {
-				x.add(NearMiss{Location: Location{Layer: LayerGrant, Grant: id}, Failed: []string{why}})
+			if why := grant.WhyNot(op, e.e.EncryptionContext); why != "" {
+				e.add(NearMiss{Location: Location{Layer: LayerGrant, Grant: id}, Failed: []string{why}})
 			}
 		}
 	}

@@ -33,11 +33,11 @@ type reader struct {
 }
 
 // currentLine returns the line number at the decoder's position.
-func (d *reader) currentLine() int {
-	now := d.InputOffset()
-	d.line += strings.Count(d.text[d.seen:now], "\n")
-	d.seen = now
-	return d.line
+func (r *reader) currentLine() int {
+	now := r.InputOffset()
+	r.line += strings.Count(r.text[r.seen:now], "\n")
+	r.seen = now
+	return r.line
 }
 
 // parseJSON parses one JSON value. Unlike json.Unmarshal, it treats names as case-sensitive and
@@ -88,8 +88,8 @@ func syntaxHint(text string, at int) string {
 	return ""
 }
 
-func readValue(d *reader, depth int) (any, error) {
-	t, err := d.Token()
+func readValue(r *reader, depth int) (any, error) {
+	t, err := r.Token()
 	if err != nil {
 		return nil, err
 	}
@@ -100,17 +100,17 @@ func readValue(d *reader, depth int) (any, error) {
 	case depth == 0:
 		return nil, errors.New("nested too deeply")
 	case delim == '{':
-		return readObject(d, depth-1)
+		return readObject(r, depth-1)
 	default:
-		return readList(d, depth-1)
+		return readList(r, depth-1)
 	}
 }
 
-func readObject(d *reader, depth int) (any, error) {
+func readObject(r *reader, depth int) (any, error) {
 	o := object{}
 	seen := map[string]struct{}{}
-	for d.More() {
-		t, err := d.Token()
+	for r.More() {
+		t, err := r.Token()
 		if err != nil {
 			return nil, err
 		}
@@ -119,26 +119,26 @@ func readObject(d *reader, depth int) (any, error) {
 			return nil, fmt.Errorf("%.64q occurs twice", name)
 		}
 		seen[name] = struct{}{}
-		line := d.currentLine()
-		v, err := readValue(d, depth)
+		line := r.currentLine()
+		v, err := readValue(r, depth)
 		if err != nil {
 			return nil, err
 		}
 		o = append(o, member{name, v, line})
 	}
-	_, err := d.Token() // consume the closing brace
+	_, err := r.Token() // consume the closing brace
 	return o, err
 }
 
-func readList(d *reader, depth int) (any, error) {
+func readList(r *reader, depth int) (any, error) {
 	list := []any{}
-	for d.More() {
-		v, err := readValue(d, depth)
+	for r.More() {
+		v, err := readValue(r, depth)
 		if err != nil {
 			return nil, err
 		}
 		list = append(list, v)
 	}
-	_, err := d.Token() // consume the closing bracket
+	_, err := r.Token() // consume the closing bracket
 	return list, err
 }

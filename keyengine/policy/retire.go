@@ -17,19 +17,19 @@ type Retirement struct {
 // ignoresKeyPolicy reports whether a key policy can neither allow nor deny the request.
 func (e *evaluation) ignoresKeyPolicy() bool { return e.policies.Retirement != nil }
 
-func (v *verdict) retire(g *Retirement) Decision {
-	names := []string{g.Retiring, g.Issuer}
-	if g.ByGrantee {
-		names = append(names, g.Grantee)
+func (v *verdict) retire(r *Retirement) Decision {
+	names := []string{r.Retiring, r.Issuer}
+	if r.ByGrantee {
+		names = append(names, r.Grantee)
 	}
-	own := v.matchGrantPrincipal(g.Issuer) != matchNone
+	own := v.matchGrantPrincipal(r.Issuer) != matchNone
 	d := Decision{Reason: NoResource}
 	for _, name := range names {
 		m := v.matchGrantPrincipal(name)
 		if m == matchNone {
 			continue
 		}
-		d = v.withGrant(d, g.Grant, v.grantReason(m, own))
+		d = v.withGrant(d, r.Grant, v.grantReason(m, own))
 		if d.Allowed {
 			break
 		}

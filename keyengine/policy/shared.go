@@ -11,12 +11,12 @@ func ParseShared(text string) (*Document, error) {
 
 // merged combines the results of a key's default and AWS_RAM policies. An Allow in either is
 // sufficient.
-func (o resourceResult) merged(shared resourceResult) resourceResult {
-	if shared.match > o.match {
-		o.allow, o.match = shared.allow, shared.match
+func (r resourceResult) merged(shared resourceResult) resourceResult {
+	if shared.match > r.match {
+		r.allow, r.match = shared.allow, shared.match
 	}
-	if o.delegation.Statement == 0 {
-		o.delegation = shared.delegation
+	if r.delegation.Statement == 0 {
+		r.delegation = shared.delegation
 	}
-	return o
+	return r
 }

@@ -279,4 +279,4 @@ type APIError struct {
 	Message string `json:"message,omitempty"`
 }
 
-func (f *APIError) Error() string { return f.Code + ": " + f.Message }
+func (e *APIError) Error() string { return e.Code + ": " + e.Message }

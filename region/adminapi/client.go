@@ -203,15 +203,15 @@ func (c *Client) SeedKey(ctx context.Context, k SeedKey) (s Seeded, err error) {
 
 // Call executes a KMS operation on the leader. API errors are returned in the response's Err
 // field.
-func (c *Client) Call(ctx context.Context, k Call) (a CallResponse, err error) {
-	return a, c.call(ctx, http.MethodPost, "/v1/call", k, &a)
+func (c *Client) Call(ctx context.Context, call Call) (a CallResponse, err error) {
+	return a, c.call(ctx, http.MethodPost, "/v1/call", call, &a)
 }
 
 // SetReplicationSettings updates the cross-Region replication settings and returns the active
 // version.
-func (c *Client) SetReplicationSettings(ctx context.Context, d replication.Settings) (uint64, error) {
+func (c *Client) SetReplicationSettings(ctx context.Context, s replication.Settings) (uint64, error) {
 	var now replication.Settings
-	err := c.call(ctx, http.MethodPut, "/v1/dials", d, &now)
+	err := c.call(ctx, http.MethodPut, "/v1/dials", s, &now)
 	return now.Version, err
 }
 

@@ -116,8 +116,8 @@ func ownState(region string, i *keyengine.Inspection) *OwnState {
 
 // fillReplication adds a multi-Region key's replication details to s: the status reports received
 // from other Regions, the unacknowledged messages, and the known moves of the primary.
-func fillReplication(region string, l *family.MemberState, s *OwnState) {
-	for _, v := range l.Statuses {
+func fillReplication(region string, m *family.MemberState, s *OwnState) {
+	for _, v := range m.Statuses {
 		s.ReplicaStatuses = append(s.ReplicaStatuses, ReplicaStatus{
 			From:          v.From,
 			Incarnation:   v.Inc.String(),
@@ -133,21 +133,21 @@ func fillReplication(region string, l *family.MemberState, s *OwnState) {
 		family.SendStatus: "status",
 		family.SendQuery:  "question",
 	}
-	for _, o := range family.Obligations(region, l) {
+	for _, o := range family.Obligations(region, m) {
 		s.Obligations = append(s.Obligations, PendingMessage{To: o.To, Kind: kind[o.Kind]})
 	}
-	for _, c := range l.Certificates {
+	for _, c := range m.Certificates {
 		s.Handoffs = append(s.Handoffs, HandoffRecord{Epoch: c.Epoch, From: c.From, To: c.To})
 	}
 }
 
-func roleOf(region string, l *family.MemberState) string {
+func roleOf(region string, s *family.MemberState) string {
 	switch {
-	case l.Orphan:
+	case s.Orphan:
 		return "ORPHAN"
-	case !l.Shared.Multi:
+	case !s.Shared.Multi:
 		return "SINGLE"
-	case l.Shared.Primary == region:
+	case s.Shared.Primary == region:
 		return "PRIMARY"
 	}
 	return "REPLICA"

@@ -19,9 +19,9 @@ type SeedNames struct {
 	Aliases []string `json:"aliases,omitempty"`
 }
 
-// CheckSeeds reports for each of q's keys whether it exists, is finished and has the aliases. The result reflects
+// CheckSeeds reports for each of s's keys whether it exists, is finished and has the aliases. The result reflects
 // every acknowledged write.
-func (c *Client) CheckSeeds(ctx context.Context, q SeedCheck) (complete []bool, err error) {
-	err = c.call(ctx, http.MethodPost, "/v1/seed/check", q, &complete)
+func (c *Client) CheckSeeds(ctx context.Context, s SeedCheck) (complete []bool, err error) {
+	err = c.call(ctx, http.MethodPost, "/v1/seed/check", s, &complete)
 	return complete, err
 }

@@ -49,55 +49,55 @@ func postingsAfter(postings []posting, seq uint64) []posting {
 }
 
 // observe follows a change of the state store.
-func (x *logIndex) observe(change statedb.Change) {
+func (l *logIndex) observe(change statedb.Change) {
 	if change.All {
-		x.reset()
+		l.reset()
 	}
 	if change.Record != nil {
-		x.add(change.Seq, change.Record)
-		x.dropThrough(change.Meta.Archived.Seq)
+		l.add(change.Seq, change.Record)
+		l.dropThrough(change.Meta.Archived.Seq)
 	}
 }
 
-func (x *logIndex) reset() {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	x.archived = 0
-	x.last = 0
-	x.postings = nil
+func (l *logIndex) reset() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.archived = 0
+	l.last = 0
+	l.postings = nil
 }
 
 // dropThrough forgets the records up to archived, and returns the last record that needs no indexing.
-func (x *logIndex) dropThrough(archived uint64) (last uint64) {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	if archived > x.archived {
-		x.archived = archived
-		x.last = max(x.last, archived)
-		x.postings = postingsAfter(x.postings, archived)
+func (l *logIndex) dropThrough(archived uint64) (last uint64) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if archived > l.archived {
+		l.archived = archived
+		l.last = max(l.last, archived)
+		l.postings = postingsAfter(l.postings, archived)
 	}
-	return x.last
+	return l.last
 }
 
 // add indexes a record, unless it is indexed already or would leave a gap.
-func (x *logIndex) add(seq uint64, record *eventlog.Record) {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	if seq != x.last+1 {
+func (l *logIndex) add(seq uint64, record *eventlog.Record) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if seq != l.last+1 {
 		return
 	}
 
-	start := len(x.postings)
+	start := len(l.postings)
 	for _, e := range record.Events {
 		if name := codec.Name(e); slices.Contains(indexedEvents, name) {
-			x.postings = append(x.postings, newPosting(seq, []byte(name)))
+			l.postings = append(l.postings, newPosting(seq, []byte(name)))
 		}
-		x.postings = appendKeyIDs(x.postings, seq, e.Body)
+		l.postings = appendKeyIDs(l.postings, seq, e.Body)
 	}
-	added := x.postings[start:]
+	added := l.postings[start:]
 	slices.Sort(added)
-	x.postings = x.postings[:start+len(slices.Compact(added))]
-	x.last = seq
+	l.postings = l.postings[:start+len(slices.Compact(added))]
+	l.last = seq
 }
 
 // appendKeyIDs appends a posting for each key ID in an encoded event. It searches for their CBOR header, because
@@ -117,28 +117,28 @@ func appendKeyIDs(postings []posting, seq uint64, body []byte) []posting {
 }
 
 // catchUp indexes the records that store has and the index lacks. It may stop early, which only costs readers time.
-func (x *logIndex) catchUp(ctx context.Context, store statedb.Store) {
-	last := x.dropThrough(store.Meta().Archived.Seq)
+func (l *logIndex) catchUp(ctx context.Context, store statedb.Store) {
+	last := l.dropThrough(store.Meta().Archived.Seq)
 	for stored := range store.Events(last + 1) {
 		record, err := codec.DecodeRecord(stored.Record)
 		if err != nil || ctx.Err() != nil {
 			return
 		}
-		x.add(stored.Seq, record)
+		l.add(stored.Seq, record)
 	}
 }
 
 // search returns a function that maps a sequence number to the first record from there on that may have one of the
 // terms. That function never skips the record keep, nor a later one.
-func (x *logIndex) search(terms []string, keep uint64) (next func(seq uint64) uint64) {
+func (l *logIndex) search(terms []string, keep uint64) (next func(seq uint64) uint64) {
 	var wanted []posting
 	for _, term := range terms {
 		wanted = append(wanted, newPosting(0, []byte(term)))
 	}
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	archived, postings := x.archived, x.postings
-	keep = min(keep, x.last)
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	archived, postings := l.archived, l.postings
+	keep = min(keep, l.last)
 
 	return func(seq uint64) uint64 {
 		if seq <= archived || seq >= keep {

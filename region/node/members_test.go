@@ -87,10 +87,10 @@ func TestMembershipChanges(t *testing.T) {
 		return map[string]forward.MemberStatus{addrs[1]: {ID: ids[1], Last: 1000}, addrs[2]: s}
 	}
 	add := func(m raftlog.Member) func(*members) error {
-		return func(c *members) error { return c.add(t.Context(), m) }
+		return func(other *members) error { return other.add(t.Context(), m) }
 	}
 	remove := func(i int) func(*members) error {
-		return func(c *members) error { return c.remove(t.Context(), ids[i-1]) }
+		return func(m *members) error { return m.remove(t.Context(), ids[i-1]) }
 	}
 	for _, c := range []struct {
 		what         string

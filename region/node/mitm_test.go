@@ -78,7 +78,7 @@ type aliasedListener struct {
 	known net.Addr
 }
 
-func (h aliasedListener) Addr() net.Addr { return h.known }
+func (l aliasedListener) Addr() net.Addr { return l.known }
 
 // mitmProxy tampers with whole TLS records, which it cannot decrypt.
 type mitmProxy struct{ tampered atomic.Int64 }

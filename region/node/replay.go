@@ -39,7 +39,7 @@ func (h *logHistory) replayUntil(ctx context.Context, keyID string, until admina
 }
 
 // replay applies log records, from the first one up to until. It stops early if ctx is canceled.
-func (p *replayState) replay(ctx context.Context, log iter.Seq2[statedb.Stored, error], until adminapi.Point) error {
+func (s *replayState) replay(ctx context.Context, log iter.Seq2[statedb.Stored, error], until adminapi.Point) error {
 	for stored, err := range log {
 		if err != nil {
 			return fmt.Errorf("replaying a past state requires the complete event log: %w", err)
@@ -58,19 +58,19 @@ func (p *replayState) replay(ctx context.Context, log iter.Seq2[statedb.Stored, 
 			return nil
 		}
 		for _, encoded := range record.Events {
-			affectsAll := p.keyID == "" || slices.Contains(replayedEvents, codec.Name(encoded))
-			if !affectsAll && !bytes.Contains(encoded.Body, []byte(p.keyID)) {
+			affectsAll := s.keyID == "" || slices.Contains(replayedEvents, codec.Name(encoded))
+			if !affectsAll && !bytes.Contains(encoded.Body, []byte(s.keyID)) {
 				continue
 			}
 			e, err := codec.Decode(encoded)
 			if err != nil {
 				return fmt.Errorf("replay record %d: %w", stored.Seq, err)
 			}
-			if affectsAll || codec.KeyOf(e) == p.keyID {
-				keyengine.Evolve(&p.rows, p.place, e)
+			if affectsAll || codec.KeyOf(e) == s.keyID {
+				keyengine.Evolve(&s.rows, s.place, e)
 			}
 		}
-		p.seq, p.at = stored.Seq, record.At
+		s.seq, s.at = stored.Seq, record.At
 	}
 	return nil
 }

@@ -45,8 +45,8 @@ type unauthenticatedRaft struct {
 	dial func(context.Context, string, string) (net.Conn, error)
 }
 
-func (s unauthenticatedRaft) Dial(_ raft.ServerAddress, _ time.Duration) (net.Conn, error) {
-	return s.dial(context.Background(), "", "")
+func (r unauthenticatedRaft) Dial(_ raft.ServerAddress, _ time.Duration) (net.Conn, error) {
+	return r.dial(context.Background(), "", "")
 }
 
 // TestAttackForgedAppendEntries checks that a node rejects an unauthenticated AppendEntries with a

@@ -27,15 +27,15 @@ const (
 
 // Grow adds keys until there are at least n. Up to the first 1,000 are created through the API. The
 // rest are cloned from those keys' log records, with new IDs and key material, which is faster.
-func (c *LargeRegion) Grow(n int) {
-	if c.pattern.keys == 0 {
-		for c.Keys < min(n/2, patternKeys) {
-			c.createKey()
+func (l *LargeRegion) Grow(n int) {
+	if l.pattern.keys == 0 {
+		for l.Keys < min(n/2, patternKeys) {
+			l.createKey()
 		}
-		c.pattern.keys = c.Keys
+		l.pattern.keys = l.Keys
 	}
-	for c.Keys < n {
-		c.clonePattern()
+	for l.Keys < n {
+		l.clonePattern()
 	}
 }
 
@@ -158,10 +158,10 @@ func (t template) render(names [][]byte) []byte {
 }
 
 // clonePattern adds one copy, with new IDs, of every key that was recorded as a template.
-func (c *LargeRegion) clonePattern() {
-	p := &c.pattern
+func (l *LargeRegion) clonePattern() {
+	p := &l.pattern
 	p.copies++
-	leaf := keyengine.NewView(c.Store, c.config.Place).NextLeaf()
+	leaf := keyengine.NewView(l.Store, l.config.Place).NextLeaf()
 	names := make([][]byte, len(p.names))
 	for i, original := range p.names {
 		if len(original) == len(leafBytes(0)) {
@@ -174,52 +174,52 @@ func (c *LargeRegion) clonePattern() {
 	var entries [][]byte
 	for from := 0; from < len(p.calls); from += commandsPerRecord {
 		calls := p.calls[from:min(from+commandsPerRecord, len(p.calls))]
-		c.now = c.now.Add(time.Duration(p.keys) * keyInterval * time.Duration(len(calls)) / time.Duration(len(p.calls)))
-		entries = append(entries, c.record(calls, names))
+		l.now = l.now.Add(time.Duration(p.keys) * keyInterval * time.Duration(len(calls)) / time.Duration(len(p.calls)))
+		entries = append(entries, l.record(calls, names))
 	}
-	c.apply(entries...)
-	c.Keys += p.keys
+	l.apply(entries...)
+	l.Keys += p.keys
 }
 
 // record encodes the recorded API calls as one log entry, with their identifiers replaced by those
 // in names.
-func (c *LargeRegion) record(calls []call, names [][]byte) []byte {
-	r := eventlog.Record{Version: eventlog.RecordVersion, Term: c.term, At: c.now.UnixMilli()}
+func (l *LargeRegion) record(calls []call, names [][]byte) []byte {
+	r := eventlog.Record{Version: eventlog.RecordVersion, Term: l.term, At: l.now.UnixMilli()}
 	var secrets []eventlog.Secret
 	for _, n := range calls {
 		command := n.command
-		command.Dedup, command.Reply = c.pattern.hash(command.Dedup), n.reply.render(names)
+		command.Dedup, command.Reply = l.pattern.hash(command.Dedup), n.reply.render(names)
 		r.Commands = append(r.Commands, command)
 		for i, e := range n.events {
 			e.Body = n.bodies[i].render(names)
 			r.Events = append(r.Events, e)
 		}
 		if n.wrapped != nil {
-			secrets = append(secrets, c.material(n.wrapped, names))
+			secrets = append(secrets, l.material(n.wrapped, names))
 		}
 	}
 	return codec.EncodeEntry(&r, secrets)
 }
 
 // material generates and wraps new key material for a cloned key.
-func (c *LargeRegion) material(wrapped *keyengine.MaterialsWrapped, names [][]byte) eventlog.Secret {
-	named := func(b []byte) []byte { return names[c.pattern.known[string(b)]] }
+func (l *LargeRegion) material(wrapped *keyengine.MaterialsWrapped, names [][]byte) eventlog.Secret {
+	named := func(b []byte) []byte { return names[l.pattern.known[string(b)]] }
 	m := wrapped.Materials[0]
 	s := eventlog.Secret{ID: [32]byte(named(m.ID[:])), Leaf: binary.BigEndian.Uint64(named(leafBytes(m.Leaf))[1:])}
 	secret, err := primitive.ReadMaterial(rand.Reader, 32)
 	if err != nil {
-		c.t.Fatal(err)
+		l.t.Fatal(err)
 	}
 	binding := keyring.Binding{
-		Partition: c.config.Place.Partition,
+		Partition: l.config.Place.Partition,
 		Account:   string(named([]byte(wrapped.Account))),
 		KeyID:     string(named([]byte(wrapped.KeyID))),
 		ID:        s.ID,
 		Spec:      keyspec.SymmetricDefault,
 	}
-	s.Wrapped, err = c.config.Ring.Wrap(rand.Reader, s.Leaf, binding, secret)
+	s.Wrapped, err = l.config.Ring.Wrap(rand.Reader, s.Leaf, binding, secret)
 	if err != nil {
-		c.t.Fatal(err)
+		l.t.Fatal(err)
 	}
 	return s
 }

@@ -61,25 +61,25 @@ func New(t testing.TB, config Config) *LargeRegion {
 }
 
 // Open opens the store and starts the node in a new term.
-func (c *LargeRegion) Open() {
-	c.term++
-	store, err := statedb.Open(c.StoreConfig(c.config.Dir))
+func (l *LargeRegion) Open() {
+	l.term++
+	store, err := statedb.Open(l.StoreConfig(l.config.Dir))
 	if err != nil {
-		c.t.Fatal(err)
+		l.t.Fatal(err)
 	}
-	c.Store = store
-	c.region = region.NewManual(region.Config{
-		Place:      c.config.Place,
-		Regions:    c.config.Regions,
-		Node:       c.config.Place.Region + "/1",
+	l.Store = store
+	l.region = region.NewManual(region.Config{
+		Place:      l.config.Place,
+		Regions:    l.config.Regions,
+		Node:       l.config.Place.Region + "/1",
 		Nodes:      1,
-		Store:      statedb.Reads{Store: c.Store},
-		Log:        directLog{owner: c},
-		Ring:       c.config.Ring,
+		Store:      statedb.Reads{Store: l.Store},
+		Log:        directLog{owner: l},
+		Ring:       l.config.Ring,
 		Primitives: builtin.Set(),
 		Random:     rand.Reader,
 		Wall: func() time.Time {
-			return c.now
+			return l.now
 		},
 		SupportedLevel: func(context.Context) (uint32, error) { return keyengine.FeatureLevel, nil },
 		Logger:         slog.New(slog.DiscardHandler),
@@ -87,71 +87,71 @@ func (c *LargeRegion) Open() {
 }
 
 // Close closes the store and releases the node's memory.
-func (c *LargeRegion) Close() {
-	if err := c.Store.Close(); err != nil {
-		c.t.Fatal(err)
+func (l *LargeRegion) Close() {
+	if err := l.Store.Close(); err != nil {
+		l.t.Fatal(err)
 	}
-	c.Store, c.region = nil, region.Manual{}
+	l.Store, l.region = nil, region.Manual{}
 }
 
 // Mark returns the marker that a node's Raft log stores in place of a full snapshot of its state.
-func (c *LargeRegion) Mark() []byte {
-	s, err := c.Store.Snapshot()
+func (l *LargeRegion) Mark() []byte {
+	s, err := l.Store.Snapshot()
 	if err != nil {
-		c.t.Fatal(err)
+		l.t.Fatal(err)
 	}
 	defer s.Release()
 	mark, err := s.Mark()
 	if err != nil {
-		c.t.Fatal(err)
+		l.t.Fatal(err)
 	}
 	return mark
 }
 
 // StoreConfig returns the configuration for a store of this Region in dir.
-func (c *LargeRegion) StoreConfig(dir string) statedb.Config {
+func (l *LargeRegion) StoreConfig(dir string) statedb.Config {
 	return statedb.Config{
 		Dir:           dir,
-		ClusterID:     c.config.Ring.ClusterID(),
-		Region:        c.config.Place.Region,
-		Domain:        region.Domain{Place: c.config.Place},
+		ClusterID:     l.config.Ring.ClusterID(),
+		Region:        l.config.Place.Region,
+		Domain:        region.Domain{Place: l.config.Place},
 		Fatal:         func(err error) { panic(err) },
-		MemTableBytes: c.config.MemTableBytes,
+		MemTableBytes: l.config.MemTableBytes,
 	}
 }
 
 // createKey creates a key through the API, with its alias and grant. Region time advances at 50
 // keys per second, so that deduplication entries expire as they would in a busy Region.
-func (c *LargeRegion) createKey() {
-	i := c.Keys
-	c.Keys++
-	c.now = c.now.Add(keyInterval)
+func (l *LargeRegion) createKey() {
+	i := l.Keys
+	l.Keys++
+	l.now = l.now.Add(keyInterval)
 	const createKey = `{"Description": "key %d of a crowd", "MultiRegion": %t, ` +
 		`"Tags": [{"TagKey": "team", "TagValue": "t%d"}]}`
 	var id string
-	c.costs.Creating = append(c.costs.Creating, measure(func() {
-		out := c.call("CreateKey", fmt.Sprintf(createKey, i, i%2 == 1, i%100))
+	l.costs.Creating = append(l.costs.Creating, measure(func() {
+		out := l.call("CreateKey", fmt.Sprintf(createKey, i, i%2 == 1, i%100))
 		id = *out.(*kmsapi.CreateKeyResponse).KeyMetadata.KeyId
 	}))
 	if i%2 == 0 {
-		c.call("CreateAlias", fmt.Sprintf(`{"AliasName": "alias/crowd/%09d", "TargetKeyId": %q}`, i, id))
+		l.call("CreateAlias", fmt.Sprintf(`{"AliasName": "alias/crowd/%09d", "TargetKeyId": %q}`, i, id))
 	}
 	if i%10 == 0 {
 		const createGrant = `{"KeyId": %q, "GranteePrincipal": "arn:aws:iam::%s:root", "Operations": ["Decrypt"]}`
-		c.call("CreateGrant", fmt.Sprintf(createGrant, id, Account(0)))
+		l.call("CreateGrant", fmt.Sprintf(createGrant, id, Account(0)))
 	}
 }
 
 const keyInterval = 20 * time.Millisecond
 
-func (c *LargeRegion) call(operation, body string) any {
+func (l *LargeRegion) call(operation, body string) any {
 	op, _ := kmsapi.Lookup(operation)
 	in := op.New()
 	if err := in.UnmarshalJSON([]byte(body)); err != nil {
-		c.t.Fatal(err)
+		l.t.Fatal(err)
 	}
-	out, err := c.region.Dispatch(c.t.Context(), op, &kmsapi.Call{
-		RequestID: fmt.Sprintf("%s-%d", operation, c.Keys),
+	out, err := l.region.Dispatch(l.t.Context(), op, &kmsapi.Call{
+		RequestID: fmt.Sprintf("%s-%d", operation, l.Keys),
 		Caller: kmsapi.Principal{
 			Account:     Account(0),
 			ARN:         "arn:aws:iam::" + Account(0) + ":root",
@@ -159,7 +159,7 @@ func (c *LargeRegion) call(operation, body string) any {
 		},
 	}, in)
 	if err != nil {
-		c.t.Fatalf("%s %s: %v", operation, body, err)
+		l.t.Fatalf("%s %s: %v", operation, body, err)
 	}
 	return out
 }
@@ -177,14 +177,14 @@ func (l Latencies) At(q float64) time.Duration {
 
 // Writes creates one key, and keeps creating keys while the callback on returns true. It returns
 // the measured latencies.
-func (c *LargeRegion) Writes(on func(i int) bool) Costs {
-	c.costs = Costs{}
+func (l *LargeRegion) Writes(on func(i int) bool) Costs {
+	l.costs = Costs{}
 	for i := 0; i == 0 || on(i); i++ {
-		c.createKey()
+		l.createKey()
 	}
-	slices.SortFunc(c.costs.Creating, cmp.Compare)
-	slices.SortFunc(c.costs.Applying, cmp.Compare)
-	return c.costs
+	slices.SortFunc(l.costs.Creating, cmp.Compare)
+	slices.SortFunc(l.costs.Applying, cmp.Compare)
+	return l.costs
 }
 
 func measure(f func()) time.Duration {
@@ -208,16 +208,16 @@ func (l directLog) Append(_ context.Context, entry []byte) (eventlog.Position, e
 }
 
 // apply applies entries to the store and returns the last log record's sequence number.
-func (c *LargeRegion) apply(data ...[]byte) (seq uint64) {
+func (l *LargeRegion) apply(data ...[]byte) (seq uint64) {
 	entries := make([]eventlog.Entry, len(data))
 	for i := range data {
-		c.index++
-		entries[i] = eventlog.Entry{Index: c.index, Term: c.term, Data: data[i]}
+		l.index++
+		entries[i] = eventlog.Entry{Index: l.index, Term: l.term, Data: data[i]}
 	}
-	for _, r := range c.Store.Apply(entries) {
+	for _, r := range l.Store.Apply(entries) {
 		seq = r.Seq
 		if r.Err != nil {
-			c.t.Fatal(r.Err)
+			l.t.Fatal(r.Err)
 		}
 	}
 	return seq

@@ -40,12 +40,12 @@ func echo(t *testing.T, b *membus.Bus) func() []string {
 }
 
 // send sends concurrent requests and returns how many got a response and how many timed out.
-func send(t *testing.T, a *membus.Bus, messages int) (responses, timedOut int) {
+func send(t *testing.T, b *membus.Bus, messages int) (responses, timedOut int) {
 	t.Helper()
 	errs := make(chan error, messages)
 	for i := range messages {
 		go func() {
-			_, err := a.Request(context.Background(), "b", replication.KindRecord, fmt.Appendf(nil, "%03d", i))
+			_, err := b.Request(context.Background(), "b", replication.KindRecord, fmt.Appendf(nil, "%03d", i))
 			errs <- err
 		}()
 		synctest.Wait()

@@ -32,18 +32,18 @@ type infoStripper struct {
 }
 
 // Read implements net.Conn.
-func (c *infoStripper) Read(p []byte) (int, error) {
-	if !c.started {
-		c.started = true
-		if first, _ := c.from.Peek(1); string(first) == "I" { // no TLS record starts with this byte
-			line, err := c.from.ReadSlice('\n')
+func (s *infoStripper) Read(p []byte) (int, error) {
+	if !s.started {
+		s.started = true
+		if first, _ := s.from.Peek(1); string(first) == "I" { // no TLS record starts with this byte
+			line, err := s.from.ReadSlice('\n')
 			if err != nil {
 				return 0, err
 			}
-			c.info = bytes.Clone(line)
+			s.info = bytes.Clone(line)
 		}
 	}
-	return c.from.Read(p)
+	return s.from.Read(p)
 }
 
 // replayConn is a connection whose reads first return bytes that were read ahead, such as the NATS INFO line.

@@ -74,7 +74,7 @@ func (g *generator) reachable(roots map[string]string) []string {
 		visit(s.Member)
 		visit(s.Key)
 		visit(s.Value)
-		s.Members.each(func(_ string, m ref) { visit(&m) })
+		s.Members.each(func(_ string, other ref) { visit(&other) })
 	}
 	for root := range roots {
 		visit(&ref{root})

@@ -135,8 +135,8 @@ func createsKey(c Call) bool { return c.Operation == "CreateKey" && c.Error == "
 // That takes something from the old key: a ciphertext or signature, or the result of an earlier call.
 func aliasMoveMatters(calls []Call, i int) bool {
 	c := calls[i]
-	usesAlias := func(x Call) bool {
-		return slices.ContainsFunc(x.aliases, func(alias ref) bool { return slices.Contains(c.aliases, alias) })
+	usesAlias := func(other Call) bool {
+		return slices.ContainsFunc(other.aliases, func(alias ref) bool { return slices.Contains(c.aliases, alias) })
 	}
 	if slices.Contains([]string{"Decrypt", "ReEncrypt", "Verify", "VerifyMac"}, c.Operation) {
 		return true
@@ -145,7 +145,7 @@ func aliasMoveMatters(calls []Call, i int) bool {
 		return true
 	}
 	// An earlier call may have used the key by its ID. A repetition of this call tests that too.
-	repeats := func(x Call) bool { return x.Operation == c.Operation && usesAlias(x) }
+	repeats := func(other Call) bool { return other.Operation == c.Operation && usesAlias(other) }
 	return i > 0 && !slices.ContainsFunc(calls[i+1:], repeats)
 }
 
@@ -208,7 +208,7 @@ func prune(all []candidate, surviveOutage []string) []candidate {
 // calls are the KMS calls of that run, and baseline those of the run without faults. The follow-ups are
 // variants of c, or come from all, the list of every possible fault.
 func followUps(c candidate, r *Run, calls, baseline []Call, all []candidate) []candidate {
-	first := slices.IndexFunc(calls, func(x Call) bool { return x.Faulted })
+	first := slices.IndexFunc(calls, func(call Call) bool { return call.Faulted })
 	if first < 0 {
 		return nil
 	}
@@ -221,7 +221,7 @@ func followUps(c candidate, r *Run, calls, baseline []Call, all []candidate) []c
 		}
 		return n
 	}
-	isRetry := func(x Call) bool { return x.invocationID == hit.invocationID } // an SDK's retries share this ID
+	isRetry := func(call Call) bool { return call.invocationID == hit.invocationID } // an SDK's retries share this ID
 	retriedBySDK := hit.invocationID != "" && slices.ContainsFunc(calls[first+1:], isRetry)
 	passedByRepeating := r.Verdict == Passed && countLikeHit(calls) > countLikeHit(baseline)
 	switch {
@@ -231,12 +231,12 @@ func followUps(c candidate, r *Run, calls, baseline []Call, all []candidate) []c
 		return []candidate{c}
 	case c.Kind == LastingError && passedByRepeating:
 		// The command repeats a failed call, perhaps forever. An outage from that call on reveals that.
-		return filter(all, func(x candidate) bool { return x.Kind == Outage && x.call == c.call })
+		return filter(all, func(other candidate) bool { return other.Kind == Outage && other.call == c.call })
 	case c.Kind == TransientError && !retriedBySDK:
 		// The command handles errors itself, perhaps differently for each error and place in its code. Try
 		// this error once at every call site, and every error at this call.
-		return filter(oncePerCallSite(all), func(x candidate) bool {
-			return x.Kind == TransientError && (x.Error == c.Error || x.call == c.call)
+		return filter(oncePerCallSite(all), func(other candidate) bool {
+			return other.Kind == TransientError && (other.Error == c.Error || other.call == c.call)
 		})
 	}
 	return nil

@@ -115,7 +115,7 @@ func Explore(ctx context.Context, o Options) (*Report, error) {
 // inconclusive is an error that ends the search and is part of its report.
 type inconclusive struct{ reason, output string }
 
-func (e *inconclusive) Error() string { return e.reason }
+func (err *inconclusive) Error() string { return err.reason }
 
 // recordBaseline runs the user's command twice without faults, to learn which parts of the final state are
 // stable, and once more on that state, to learn whether the command is idempotent.

@@ -81,7 +81,7 @@ func (r *Report) noteStall(latest stall) {
 		r.longestStall = latest
 	}
 
-	i := slices.IndexFunc(r.runNotes, func(n *Finding) bool { return n.Cause == slowFailover })
+	i := slices.IndexFunc(r.runNotes, func(f *Finding) bool { return f.Cause == slowFailover })
 	if i < 0 || r.longestStall.length == 0 {
 		return
 	}
@@ -118,7 +118,7 @@ func longestStall(calls []Call) (longest time.Duration) {
 
 // addNote adds a note, unless it has no details or repeats another.
 func (r *Report) addNote(cause Cause, heading string, details ...string) {
-	isSame := func(n *Finding) bool { return n.Cause == cause && n.heading == heading }
+	isSame := func(f *Finding) bool { return f.Cause == cause && f.heading == heading }
 	repeats := slices.ContainsFunc(r.runNotes, isSame)
 	if len(details) > 0 && !repeats {
 		note := &Finding{Verdict: Note, Cause: cause, Runs: []*Run{}, Details: details, heading: heading}

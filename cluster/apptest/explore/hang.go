@@ -99,27 +99,27 @@ type stopwatch struct {
 }
 
 // start notes a held request. stop may be called after stopAll.
-func (w *stopwatch) start() (stop func()) {
-	if len(w.held) == 0 {
-		w.held = map[*int]bool{}
-		w.since = time.Now()
-		w.timer = time.AfterFunc(w.remaining, w.expire)
+func (s *stopwatch) start() (stop func()) {
+	if len(s.held) == 0 {
+		s.held = map[*int]bool{}
+		s.since = time.Now()
+		s.timer = time.AfterFunc(s.remaining, s.expire)
 	}
 	request := new(int)
-	w.held[request] = true
+	s.held[request] = true
 	return func() {
-		if w.held[request] && len(w.held) == 1 {
-			w.stopAll()
+		if s.held[request] && len(s.held) == 1 {
+			s.stopAll()
 		}
-		delete(w.held, request)
+		delete(s.held, request)
 	}
 }
 
 // stopAll stops counting the requests that are held now.
-func (w *stopwatch) stopAll() {
-	if len(w.held) > 0 {
-		w.timer.Stop()
-		w.remaining -= time.Since(w.since)
-		clear(w.held)
+func (s *stopwatch) stopAll() {
+	if len(s.held) > 0 {
+		s.timer.Stop()
+		s.remaining -= time.Since(s.since)
+		clear(s.held)
 	}
 }

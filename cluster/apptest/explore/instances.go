@@ -67,12 +67,12 @@ type instance struct {
 }
 
 // RoundTrip implements [http.RoundTripper].
-func (t instance) RoundTrip(r *http.Request) (*http.Response, error) {
+func (in instance) RoundTrip(r *http.Request) (*http.Response, error) {
 	if strings.HasPrefix(r.Header.Get("X-Amz-Target"), "TrentService.") {
-		t.awaitOther(r.Context(), t.index)
-		defer t.update(func() { t.served[t.index]++ })
+		in.awaitOther(r.Context(), in.index)
+		defer in.update(func() { in.served[in.index]++ })
 	}
-	return t.transport.RoundTrip(r)
+	return in.transport.RoundTrip(r)
 }
 
 // executeTwice runs two instances of the command against the server at serverURL. Each is behind a proxy

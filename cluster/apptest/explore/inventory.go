@@ -28,18 +28,18 @@ func (m member) hasAlias(alias ref) bool {
 type inventory []member
 
 // family returns the members of a key.
-func (v inventory) family(key ref) inventory {
-	return slices.DeleteFunc(slices.Clone(v), func(m member) bool { return m.key() != key })
+func (inv inventory) family(key ref) inventory {
+	return slices.DeleteFunc(slices.Clone(inv), func(m member) bool { return m.key() != key })
 }
 
 // with adds m, or replaces its earlier state.
-func (v inventory) with(m member) inventory {
-	i := slices.IndexFunc(v, func(old member) bool { return old.key() == m.key() && old.Region == m.Region })
+func (inv inventory) with(m member) inventory {
+	i := slices.IndexFunc(inv, func(old member) bool { return old.key() == m.key() && old.Region == m.Region })
 	if i < 0 {
-		return append(v, m)
+		return append(inv, m)
 	}
-	v[i] = m
-	return v
+	inv[i] = m
+	return inv
 }
 
 // runningRegions returns the Regions that the command has not stopped.

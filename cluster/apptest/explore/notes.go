@@ -16,12 +16,12 @@ type flaw struct {
 
 // flaws checks each replica against its primary. Aliases and grants are compared by number, because
 // their names and principals often include the Region.
-func (v inventory) flaws() (found []flaw) {
-	for _, primary := range v {
+func (inv inventory) flaws() (found []flaw) {
+	for _, primary := range inv {
 		if primary.Own.Role != "PRIMARY" {
 			continue
 		}
-		for _, replica := range v.family(primary.key()) {
+		for _, replica := range inv.family(primary.key()) {
 			if replica.Own.Role != "REPLICA" || replica.deleting() {
 				continue
 			}
@@ -57,7 +57,7 @@ func finalStateNotes(before, after inventory) (notes []*Finding) {
 		if slices.Contains(old, f) {
 			continue
 		}
-		i := slices.IndexFunc(notes, func(n *Finding) bool { return n.Cause == f.cause })
+		i := slices.IndexFunc(notes, func(finding *Finding) bool { return finding.Cause == f.cause })
 		if i < 0 {
 			i = len(notes)
 			notes = append(notes, &Finding{Verdict: Note, Cause: f.cause, Runs: []*Run{}})

@@ -17,8 +17,8 @@ type operator struct {
 }
 
 // handoff returns the Region of a key's primary and of a replica that could take over its role.
-func (v inventory) handoff(key ref) (from, to string, ok bool) {
-	for _, m := range v.family(key) {
+func (inv inventory) handoff(key ref) (from, to string, ok bool) {
+	for _, m := range inv.family(key) {
 		switch {
 		case !m.enabled():
 		case m.Own.Role == "PRIMARY":

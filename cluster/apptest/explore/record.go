@@ -306,8 +306,9 @@ func (r *recording) noteOutcome(c *Call) {
 		hidden := c.alternatives[i]
 		isHidden := func(a stale.Alternative) bool { return a.Before == hidden.Before }
 		r.lag = hidden.Age
-		r.seen = r.seen || slices.ContainsFunc(r.calls, func(x Call) bool {
-			return x.Status != 0 && !x.Faulted && x.Region == c.Region && slices.ContainsFunc(x.alternatives, isHidden)
+		r.seen = r.seen || slices.ContainsFunc(r.calls, func(other Call) bool {
+			wasServed := other.Status != 0 && !other.Faulted
+			return wasServed && other.Region == c.Region && slices.ContainsFunc(other.alternatives, isHidden)
 		})
 	}
 }

@@ -48,36 +48,36 @@ func newSetup() setup {
 }
 
 // covers reports whether a request of account comes from set-up code.
-func (p *setup) covers(account string) bool {
-	return !p.begun || p.open[account] > 0 || p.open[anyAccount] > 0
+func (s *setup) covers(account string) bool {
+	return !s.begun || s.open[account] > 0 || s.open[anyAccount] > 0
 }
 
 // mayCover is like covers for a request whose account may be unknown.
-func (p *setup) mayCover(account string) bool {
-	inBlock := slices.ContainsFunc(slices.Collect(maps.Values(p.open)), func(depth int) bool { return depth > 0 })
-	return p.covers(account) || (account == "" && inBlock)
+func (s *setup) mayCover(account string) bool {
+	inBlock := slices.ContainsFunc(slices.Collect(maps.Values(s.open)), func(depth int) bool { return depth > 0 })
+	return s.covers(account) || (account == "" && inBlock)
 }
 
 // labelCreatedKey labels the key in a CreateKey response. Generated IDs differ between runs, so keys
 // that look alike are numbered in order of creation.
-func (p *setup) labelCreatedKey(region string, response []byte) {
+func (s *setup) labelCreatedKey(region string, response []byte) {
 	var out struct {
 		KeyMetadata struct{ KeyID, AWSAccountID, KeySpec, Description string }
 	}
 	_ = json.Unmarshal(response, &out) // the server's own response
 	m := out.KeyMetadata
 	class := fmt.Sprintf("%s %s %s %s", m.AWSAccountID, region, m.KeySpec, scrub(m.Description))
-	p.labelCounts[class]++
+	s.labelCounts[class]++
 	label := "existing key"
-	if n := p.labelCounts[class]; n > 1 {
+	if n := s.labelCounts[class]; n > 1 {
 		label = fmt.Sprintf("existing key %d", n)
 	}
-	p.labels[ref{m.AWSAccountID, m.KeyID}] = label
+	s.labels[ref{m.AWSAccountID, m.KeyID}] = label
 }
 
 // hideable returns the alternatives that a stale read may serve to account.
-func (p *setup) hideable(alternatives []stale.Alternative, account, region string) []stale.Alternative {
-	visible := max(p.visible[position{account, region}], p.visible[position{anyAccount, region}])
+func (s *setup) hideable(alternatives []stale.Alternative, account, region string) []stale.Alternative {
+	visible := max(s.visible[position{account, region}], s.visible[position{anyAccount, region}])
 	return slices.DeleteFunc(slices.Clone(alternatives), func(a stale.Alternative) bool { return a.Before <= visible })
 }
 

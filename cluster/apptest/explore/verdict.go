@@ -151,7 +151,7 @@ func classifySurplus(o *observation, want *expectation, surplus []fact) (Verdict
 	f := o.fault
 	verdict, extra := WrongState, surplus[0]
 	for _, kind := range []string{grantFact, keyFact} { // the last match wins, so a key is reported first
-		if i := slices.IndexFunc(surplus, func(x fact) bool { return x.kind == kind }); i >= 0 {
+		if i := slices.IndexFunc(surplus, func(other fact) bool { return other.kind == kind }); i >= 0 {
 			verdict, extra = Leak, surplus[i]
 		}
 	}

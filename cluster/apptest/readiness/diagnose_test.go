@@ -157,10 +157,10 @@ func TestFactsOfTheRecord(t *testing.T) {
 }
 
 func TestIAMCauses(t *testing.T) {
-	role := func(name string, s object) object {
-		s["Effect"], s["Action"] = "Allow", "kms:*"
+	role := func(name string, o object) object {
+		o["Effect"], o["Action"] = "Allow", "kms:*"
 		trust := object{"Statement": object{"Effect": "Allow", "Principal": object{"AWS": owner}, "Action": "sts:*"}}
-		return object{"name": name, "trustPolicy": trust, "inlinePolicies": []object{{"name": "p", "document": object{"Statement": s}}}}
+		return object{"name": name, "trustPolicy": trust, "inlinePolicies": []object{{"name": "p", "document": object{"Statement": o}}}}
 	}
 	identity := object{"accounts": []object{{"id": owner, "roles": []object{
 		role("arn", object{"Resource": keyARN(east, "*")}),

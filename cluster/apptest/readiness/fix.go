@@ -120,22 +120,22 @@ func (d *diagnosis) regionalTest(replica *regionalKey, callers principalSet) str
 var policyVariable = regexp.MustCompile(`\$\{.*?}`)
 
 // dependsOnRegion reports whether a test can have different results in the two Regions.
-func (d *diagnosis) dependsOnRegion(t policy.Condition) bool {
-	source, target := d.probes(t, d.Region), d.probes(t, d.ReadyIn)
+func (d *diagnosis) dependsOnRegion(c policy.Condition) bool {
+	source, target := d.probes(c, d.Region), d.probes(c, d.ReadyIn)
 	if source == nil {
-		values := jsonText(t.Values)
+		values := jsonText(c.Values)
 		return strings.Contains(values, d.Region) || strings.Contains(values, d.ReadyIn)
 	}
-	for _, value := range t.Values { // a variable can match nothing, as below, or anything
-		widened := t
+	for _, value := range c.Values { // a variable can match nothing, as below, or anything
+		widened := c
 		widened.Values = []string{policyVariable.ReplaceAllString(value, "*")}
 		if widened.Values[0] != value && d.dependsOnRegion(widened) {
 			return true
 		}
 	}
 	for i := range source {
-		inSource, inTarget := matches(t.Values, source[i]), matches(t.Values, target[i])
-		allowsOnlySource := t.Operator == "Allow" && !inTarget // which is harmless
+		inSource, inTarget := matches(c.Values, source[i]), matches(c.Values, target[i])
+		allowsOnlySource := c.Operator == "Allow" && !inTarget // which is harmless
 		if inSource != inTarget && !allowsOnlySource {
 			return true
 		}
@@ -144,14 +144,14 @@ func (d *diagnosis) dependsOnRegion(t policy.Condition) bool {
 }
 
 // probes returns what requests to a Region can have for a test's key, or nil if that does not include the Region.
-func (d *diagnosis) probes(t policy.Condition, region string) (values []string) {
-	switch strings.ToLower(t.Key) {
+func (d *diagnosis) probes(c policy.Condition, region string) (values []string) {
+	switch strings.ToLower(c.Key) {
 	case "": // the resource
 		return []string{moveARN(d.ARN, d.Region, region)}
 	case "aws:requestedregion":
 		return []string{region}
 	case "kms:viaservice":
-		for _, value := range t.Values {
+		for _, value := range c.Values {
 			label, _, _ := strings.Cut(value, ".")
 			for end := range len(label) + 1 { // the service's name can end at any wildcard, as in s3*east*
 				host := label[:end] + "." + region + ".amazonaws.com"

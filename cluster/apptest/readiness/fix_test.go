@@ -54,7 +54,7 @@ func TestRiskyFixesAreDescribed(t *testing.T) {
 		user := object{"name": "bob", "inlinePolicies": []object{{"name": "p", "document": object{"Version": "2012-10-17", "Statement": s}}}}
 		return object{"accounts": []object{{"id": partner, "users": []object{user}}}}
 	}
-	both := func(s object) [2][]object { return [2][]object{{s}, {s}} }
+	both := func(o object) [2][]object { return [2][]object{{o}, {o}} }
 	except := func(principals ...string) []object {
 		s := deny("", nil)
 		delete(s, "Principal")

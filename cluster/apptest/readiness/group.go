@@ -146,18 +146,18 @@ func isServiceLinked(r *record) bool {
 }
 
 // grantClasses returns the properties of a new grant that policies and grants test, except its encryption context.
-func (c *check) grantClasses(g *kmsapi.CreateGrantRequest) []string {
+func (c *check) grantClasses(r *kmsapi.CreateGrantRequest) []string {
 	class := func(key string, value *string) string {
 		name, _ := c.classes.Class(key, text(value))
 		return strconv.FormatBool(value != nil) + name
 	}
-	constraints := cmp.Or(g.Constraints, new(kmsapi.GrantConstraints))
+	constraints := cmp.Or(r.Constraints, new(kmsapi.GrantConstraints))
 	return []string{
-		jsonText(slices.Sorted(slices.Values(g.Operations))),
-		class("kms:GranteePrincipal", g.GranteePrincipal),
-		class("kms:GranteeServicePrincipal", g.GranteeServicePrincipal),
-		class("kms:RetiringPrincipal", g.RetiringPrincipal),
-		class("kms:RetiringServicePrincipal", g.RetiringServicePrincipal),
+		jsonText(slices.Sorted(slices.Values(r.Operations))),
+		class("kms:GranteePrincipal", r.GranteePrincipal),
+		class("kms:GranteeServicePrincipal", r.GranteeServicePrincipal),
+		class("kms:RetiringPrincipal", r.RetiringPrincipal),
+		class("kms:RetiringServicePrincipal", r.RetiringServicePrincipal),
 		text(constraints.SourceArn),
 		strconv.Itoa(len(constraints.EncryptionContextEquals)),
 		strconv.Itoa(len(constraints.EncryptionContextSubset)),
@@ -165,15 +165,15 @@ func (c *check) grantClasses(g *kmsapi.CreateGrantRequest) []string {
 }
 
 // newUse finds the key that a request would use now.
-func (c *check) newUse(q cloudtrail.Request) *Use {
-	u := &Use{Name: q.Name, Context: q.Context, request: q.RecordedRequest, incomplete: q.Incomplete}
-	u.key, _ = arn.ParseKey(q.Key)
-	needsOldKey := slices.Contains(strings.Fields("Decrypt ReEncryptFrom Verify VerifyMac Decapsulate"), q.Permission)
-	if alias, err := arn.Parse(q.Alias); err == nil {
+func (c *check) newUse(r cloudtrail.Request) *Use {
+	u := &Use{Name: r.Name, Context: r.Context, request: r.RecordedRequest, incomplete: r.Incomplete}
+	u.key, _ = arn.ParseKey(r.Key)
+	needsOldKey := slices.Contains(strings.Fields("Decrypt ReEncryptFrom Verify VerifyMac Decapsulate"), r.Permission)
+	if alias, err := arn.Parse(r.Alias); err == nil {
 		u.alias = alias.ID
 		// If the alias has moved since the request, new data goes to its new key, but old data needs the old key.
 		current := c.source.find(arn.Key{Account: alias.Account, ID: alias.ID})
-		followsAlias := q.Key == "" || (!needsOldKey && !c.retired(u.key))
+		followsAlias := r.Key == "" || (!needsOldKey && !c.retired(u.key))
 		if current != nil && followsAlias {
 			u.key = current.key
 		}
@@ -181,7 +181,7 @@ func (c *check) newUse(q cloudtrail.Request) *Use {
 	if u.key.ID != "" {
 		u.ARN = u.key.String()
 	}
-	holds := func(k *regionalKey) bool { return k != nil && slices.Contains(k.Held, q.Material) }
+	holds := func(k *regionalKey) bool { return k != nil && slices.Contains(k.Held, r.Material) }
 	u.lacksMaterial = needsOldKey && holds(c.source.find(u.key)) && !holds(c.target.find(u.key))
 	return u
 }

@@ -58,7 +58,7 @@ type principalSet []principal
 
 var everyone = principalSet{{}}
 
-func (a principalSet) overlaps(p principal) bool { return slices.ContainsFunc(a, p.overlaps) }
+func (s principalSet) overlaps(p principal) bool { return slices.ContainsFunc(s, p.overlaps) }
 
 // principalSetOf returns the callers to whom a statement of a key policy can apply.
 func principalSetOf(s policy.Statement) (a principalSet) {
@@ -193,8 +193,8 @@ func (c *check) testsInTarget(u *Use, key string) []policy.Condition {
 	statements = slices.DeleteFunc(statements, func(s policy.Statement) bool {
 		return !mayApply(s, replica.key) || !covers(s, u.request.Permission)
 	})
-	return slices.DeleteFunc(testsOf(statements), func(t policy.Condition) bool {
-		asVariable := strings.Contains(strings.ToLower(jsonText(t.Values)), "${"+strings.ToLower(key))
-		return !strings.EqualFold(t.Key, key) && !asVariable
+	return slices.DeleteFunc(testsOf(statements), func(condition policy.Condition) bool {
+		asVariable := strings.Contains(strings.ToLower(jsonText(condition.Values)), "${"+strings.ToLower(key))
+		return !strings.EqualFold(condition.Key, key) && !asVariable
 	})
 }

@@ -94,23 +94,23 @@ var (
 	}
 )
 
-func (w *randomAccount) principal() string {
-	return pick(w, "arn:aws:iam::"+owner+":user/"+pick(w, userNames...), "arn:aws:iam::"+owner+":role/"+pick(w, roleNames...),
+func (a *randomAccount) principal() string {
+	return pick(a, "arn:aws:iam::"+owner+":user/"+pick(a, userNames...), "arn:aws:iam::"+owner+":role/"+pick(a, roleNames...),
 		"arn:aws:sts::"+owner+":assumed-role/web/s1", "arn:aws:iam::"+partner+":user/pat", "arn:aws:iam::"+partner+":root",
 		ownerRoot)
 }
 
-func (w *randomAccount) condition() object {
+func (a *randomAccount) condition() object {
 	return pick(
-		w,
-		when("StringEquals", "kms:EncryptionContext:tenant", pick(w, "a", "b")),
+		a,
+		when("StringEquals", "kms:EncryptionContext:tenant", pick(a, "a", "b")),
 		when("StringNotEquals", "kms:EncryptionContext:Tenant", "c"),
-		when("StringLike", "kms:EncryptionContext:order", pick(w, "1*", "*5")),
+		when("StringLike", "kms:EncryptionContext:order", pick(a, "1*", "*5")),
 		when("NumericLessThan", "kms:EncryptionContext:order", "500"),
 		when("StringEquals", "kms:EncryptionContext:tenant", "${aws:PrincipalTag/tenant}"),
-		when("Null", "kms:EncryptionContext:order", pick(w, "true", "false")),
+		when("Null", "kms:EncryptionContext:order", pick(a, "true", "false")),
 		when("ForAllValues:StringLike", "kms:EncryptionContextKeys", "tenant", "order", "x1*"),
-		when("StringEquals", "aws:RequestedRegion", pick(w, east, west)),
+		when("StringEquals", "aws:RequestedRegion", pick(a, east, west)),
 		when("StringLike", "kms:RequestAlias", "alias/k*"),
 		when("StringEquals", "kms:MultiRegionKeyType", "PRIMARY"),
 		when("StringLike", "aws:userid", "*:s2"),
@@ -124,22 +124,22 @@ func (w *randomAccount) condition() object {
 
 var regionalCondition = regexp.MustCompile(`Region|ResourceAliases`)
 
-func (w *randomAccount) iamPolicy() []object {
+func (a *randomAccount) iamPolicy() []object {
 	statements := []object{{"Effect": "Allow", "Action": "sts:*", "Resource": "*"}}
-	for range 1 + w.IntN(3) {
-		s := object{"Effect": "Allow", "Action": pick(w, actions...)}
-		s["Resource"] = pick(w, "*", "*", keyARN(east, "*"), keyARN("*", "mrk-*"))
-		switch w.IntN(7) {
+	for range 1 + a.IntN(3) {
+		s := object{"Effect": "Allow", "Action": pick(a, actions...)}
+		s["Resource"] = pick(a, "*", "*", keyARN(east, "*"), keyARN("*", "mrk-*"))
+		switch a.IntN(7) {
 		case 0, 1:
 			s["Condition"] = when("StringEquals", "aws:ResourceTag/env", "prod")
 		case 2:
 			s["Condition"] = when("ForAnyValue:StringLike", "kms:ResourceAliases", "alias/k*")
 		case 3:
-			s["Condition"] = w.condition()
+			s["Condition"] = a.condition()
 		case 4:
-			s["Effect"], s["Condition"] = "Deny", w.condition()
+			s["Effect"], s["Condition"] = "Deny", a.condition()
 		}
-		if w.regionalIAM || !regionalCondition.MatchString(jsonText(s["Condition"])) {
+		if a.regionalIAM || !regionalCondition.MatchString(jsonText(s["Condition"])) {
 			statements = append(statements, s)
 		}
 	}
@@ -148,10 +148,10 @@ func (w *randomAccount) iamPolicy() []object {
 
 func accessKey(name string) string { return fmt.Sprintf("AKIA%016s", strings.ToUpper(name)) }
 
-func (w *randomAccount) identity() object {
+func (a *randomAccount) identity() object {
 	user := func(name string) object {
 		return object{
-			"name": name, "inlinePolicies": w.iamPolicy(), "tags": object{"tenant": pick(w, "a", "b")},
+			"name": name, "inlinePolicies": a.iamPolicy(), "tags": object{"tenant": pick(a, "a", "b")},
 			"accessKeys": []object{{"id": accessKey(name), "secret": "a-secret-for-tests"}},
 		}
 	}
@@ -162,7 +162,7 @@ func (w *randomAccount) identity() object {
 	for _, name := range roleNames {
 		trust := object{"Effect": "Allow", "Principal": object{"AWS": owner}, "Action": "sts:*"}
 		roles = append(roles, object{
-			"name": name, "inlinePolicies": w.iamPolicy(), "tags": object{"tenant": "a"},
+			"name": name, "inlinePolicies": a.iamPolicy(), "tags": object{"tenant": "a"},
 			"trustPolicy": object{"Version": "2012-10-17", "Statement": trust},
 		})
 	}
@@ -172,12 +172,12 @@ func (w *randomAccount) identity() object {
 	}}
 }
 
-func (w *randomAccount) signIn() {
-	file := w.Client().File
+func (a *randomAccount) signIn() {
+	file := a.Client().File
 	gateway := "http://" + file.Addr(file.Port)
 	add := func(name, id, secret, token string) {
 		key := credentials.NewStaticCredentialsProvider(id, secret, token)
-		w.callers = append(w.callers, caller{name, endpoint.Endpoint{URL: gateway, HTTP: w.HTTP, Key: key}})
+		a.callers = append(a.callers, caller{name, endpoint.Endpoint{URL: gateway, HTTP: a.HTTP, Key: key}})
 	}
 	for _, name := range append([]string{"pat"}, userNames...) {
 		add(name, accessKey(name), "a-secret-for-tests", "")
@@ -192,33 +192,33 @@ func (w *randomAccount) signIn() {
 	} {
 		body := "Action=AssumeRole&Version=2011-06-15&RoleArn=arn:aws:iam::" + owner + ":role/" + session[0] +
 			"&RoleSessionName=" + session[1] + session[2]
-		r, err := http.NewRequestWithContext(w.t.Context(), http.MethodPost, gateway, strings.NewReader(body))
-		kmstest.OK(w.t, err)
+		r, err := http.NewRequestWithContext(a.t.Context(), http.MethodPost, gateway, strings.NewReader(body))
+		kmstest.OK(a.t, err)
 		r.Header.Set("Content-Type", "application/x-www-form-urlencoded")
 		ann := aws.Credentials{AccessKeyID: accessKey("ann"), SecretAccessKey: "a-secret-for-tests"}
 		hash := fmt.Sprintf("%x", sha256.Sum256([]byte(body)))
-		kmstest.OK(w.t, v4.NewSigner().SignHTTP(w.t.Context(), ann, r, hash, "sts", east, time.Now()))
-		response, err := w.HTTP.Do(r)
-		kmstest.OK(w.t, err)
+		kmstest.OK(a.t, v4.NewSigner().SignHTTP(a.t.Context(), ann, r, hash, "sts", east, time.Now()))
+		response, err := a.HTTP.Do(r)
+		kmstest.OK(a.t, err)
 		text, _ := io.ReadAll(response.Body)
 		response.Body.Close()
 		var out struct {
 			Key struct{ AccessKeyId, SecretAccessKey, SessionToken string } `xml:"AssumeRoleResult>Credentials"`
 		}
 		if xml.Unmarshal(text, &out) != nil || out.Key.SessionToken == "" {
-			w.t.Fatalf("AssumeRole: %s", text)
+			a.t.Fatalf("AssumeRole: %s", text)
 		}
 		add(session[0], out.Key.AccessKeyId, out.Key.SecretAccessKey, out.Key.SessionToken)
 	}
 }
 
-func (w *randomAccount) statements() (list []object) {
-	for range 1 + w.IntN(4) {
-		s := allow(pick(w, w.principal(), w.principal(), ownerRoot), pick(w, nil, w.condition()))
-		s["Action"] = pick(w, actions...)
-		if w.IntN(4) == 0 {
-			s = allow(pick(w, "*", w.principal()), pick(w, nil, w.condition(), w.condition()))
-			s["Effect"], s["Action"] = "Deny", actions[3+w.IntN(2)]
+func (a *randomAccount) statements() (list []object) {
+	for range 1 + a.IntN(4) {
+		s := allow(pick(a, a.principal(), a.principal(), ownerRoot), pick(a, nil, a.condition()))
+		s["Action"] = pick(a, actions...)
+		if a.IntN(4) == 0 {
+			s = allow(pick(a, "*", a.principal()), pick(a, nil, a.condition(), a.condition()))
+			s["Effect"], s["Action"] = "Deny", actions[3+a.IntN(2)]
 		}
 		list = append(list, s)
 	}
@@ -226,49 +226,49 @@ func (w *randomAccount) statements() (list []object) {
 }
 
 // addKey creates a key. Each property of its replica is usually the same, and sometimes not.
-func (w *randomAccount) addKey() {
-	in := pick(w, object{}, object{}, object{}, object{}, object{"Origin": "EXTERNAL"},
+func (a *randomAccount) addKey() {
+	in := pick(a, object{}, object{}, object{}, object{}, object{"Origin": "EXTERNAL"},
 		object{"KeySpec": "ECC_NIST_P256", "KeyUsage": "SIGN_VERIFY"},
 		object{"KeySpec": "HMAC_256", "KeyUsage": "GENERATE_VERIFY_MAC"})
-	in["MultiRegion"], in["Policy"] = w.IntN(10) > 0, keyPolicy(w.statements()...)
-	westPolicy := pick(w, in["Policy"].(string), in["Policy"].(string), keyPolicy(w.statements()...))
-	if in["MultiRegion"] == false || w.IntN(5) == 0 {
+	in["MultiRegion"], in["Policy"] = a.IntN(10) > 0, keyPolicy(a.statements()...)
+	westPolicy := pick(a, in["Policy"].(string), in["Policy"].(string), keyPolicy(a.statements()...))
+	if in["MultiRegion"] == false || a.IntN(5) == 0 {
 		westPolicy = ""
 	}
-	id := w.createKey(in, westPolicy)
-	pendingImport := in["Origin"] != nil && w.IntN(2) == 0
+	id := a.createKey(in, westPolicy)
+	pendingImport := in["Origin"] != nil && a.IntN(2) == 0
 	if in["Origin"] != nil && westPolicy != "" && !pendingImport {
-		w.importMaterial(west, id)
+		a.importMaterial(west, id)
 	}
 	inEastAndMaybeWest := func(operation string, request object) {
-		w.admin(east, operation, request)
-		if westPolicy != "" && !pendingImport && w.IntN(3) > 0 {
-			w.admin(west, operation, request)
+		a.admin(east, operation, request)
+		if westPolicy != "" && !pendingImport && a.IntN(3) > 0 {
+			a.admin(west, operation, request)
 		}
 	}
-	inEastAndMaybeWest("CreateAlias", object{"AliasName": fmt.Sprint("alias/k", len(w.keys)), "TargetKeyId": id})
+	inEastAndMaybeWest("CreateAlias", object{"AliasName": fmt.Sprint("alias/k", len(a.keys)), "TargetKeyId": id})
 	inEastAndMaybeWest("TagResource", object{"KeyId": id, "Tags": []object{{"TagKey": "env", "TagValue": "prod"}}})
-	w.usage[id], _ = in["KeyUsage"].(string)
-	for range w.IntN(4) {
-		grant := object{"KeyId": id, "GranteePrincipal": w.principal()}
-		grant["Operations"] = append([]string{"DescribeKey"}, operationsFor[w.usage[id]][0:2]...)
-		if w.usage[id] == "" && w.IntN(3) > 0 {
-			kind := pick(w, "EncryptionContextEquals", "EncryptionContextSubset")
-			grant["Constraints"] = object{kind: object{pick(w, "tenant", "TENANT"): pick(w, "a", "b")}}
+	a.usage[id], _ = in["KeyUsage"].(string)
+	for range a.IntN(4) {
+		grant := object{"KeyId": id, "GranteePrincipal": a.principal()}
+		grant["Operations"] = append([]string{"DescribeKey"}, operationsFor[a.usage[id]][0:2]...)
+		if a.usage[id] == "" && a.IntN(3) > 0 {
+			kind := pick(a, "EncryptionContextEquals", "EncryptionContextSubset")
+			grant["Constraints"] = object{kind: object{pick(a, "tenant", "TENANT"): pick(a, "a", "b")}}
 		}
 		inEastAndMaybeWest("CreateGrant", grant)
 	}
-	switch fate := w.IntN(8); {
+	switch fate := a.IntN(8); {
 	case westPolicy == "" || pendingImport:
 	case fate == 0:
-		w.admin(west, "DisableKey", object{"KeyId": id})
+		a.admin(west, "DisableKey", object{"KeyId": id})
 	case fate == 1:
-		w.admin(west, "ScheduleKeyDeletion", object{"KeyId": id})
-	case fate == 2 && len(w.keys) > 0: // takes over another key's alias, unless that exists
-		request := object{"AliasName": fmt.Sprint("alias/k", w.IntN(len(w.keys))), "TargetKeyId": id}
-		_ = w.Client().Call(w.t.Context(), west, owner, "CreateAlias", request, nil)
+		a.admin(west, "ScheduleKeyDeletion", object{"KeyId": id})
+	case fate == 2 && len(a.keys) > 0: // takes over another key's alias, unless that exists
+		request := object{"AliasName": fmt.Sprint("alias/k", a.IntN(len(a.keys))), "TargetKeyId": id}
+		_ = a.Client().Call(a.t.Context(), west, owner, "CreateAlias", request, nil)
 	}
-	w.keys = append(w.keys, id)
+	a.keys = append(a.keys, id)
 }
 
 var operationsFor = map[string][]string{
@@ -277,19 +277,19 @@ var operationsFor = map[string][]string{
 	"GENERATE_VERIFY_MAC": {"GenerateMac", "VerifyMac", "DescribeKey"},
 }
 
-func (w *randomAccount) keyName(i int) string {
+func (a *randomAccount) keyName(i int) string {
 	alias := fmt.Sprint("alias/k", i)
-	return pick(w, w.keys[i], keyARN(east, w.keys[i]), alias, "arn:aws:kms:"+east+":"+owner+":"+alias)
+	return pick(a, a.keys[i], keyARN(east, a.keys[i]), alias, "arn:aws:kms:"+east+":"+owner+":"+alias)
 }
 
-func (w *randomAccount) context() object {
+func (a *randomAccount) context() object {
 	context := object{
-		pick(w, "tenant", "tenant", "Tenant"): pick(w, "a", "b", "c"),
-		"order":                               fmt.Sprint(w.IntN(1000)),
-		fmt.Sprint("x", w.IntN(30)):           fmt.Sprint(w.Uint64()),
+		pick(a, "tenant", "tenant", "Tenant"): pick(a, "a", "b", "c"),
+		"order":                               fmt.Sprint(a.IntN(1000)),
+		fmt.Sprint("x", a.IntN(30)):           fmt.Sprint(a.Uint64()),
 	}
 	for _, name := range slices.Sorted(maps.Keys(context)) {
-		if w.IntN(5) < 2 {
+		if a.IntN(5) < 2 {
 			delete(context, name)
 		}
 	}
@@ -297,39 +297,39 @@ func (w *randomAccount) context() object {
 }
 
 // sendRandom sends random requests to east.
-func (w *randomAccount) sendRandom(n int, callers []caller) (succeeded, denied []sent) {
+func (a *randomAccount) sendRandom(n int, callers []caller) (succeeded, denied []sent) {
 	type product struct{ context, data any }
 	products := map[string][]product{} // ciphertexts and MACs by key ARN
 	for range n {
-		i := w.IntN(len(w.keys))
-		s := sent{caller: pick(w, callers...), operation: pick(w, operationsFor[w.usage[w.keys[i]]]...)}
-		in, created := object{"KeyId": w.keyName(i)}, product{}
-		if list := products[keyARN(east, w.keys[i])]; list != nil {
-			created = pick(w, list...)
+		i := a.IntN(len(a.keys))
+		s := sent{caller: pick(a, callers...), operation: pick(a, operationsFor[a.usage[a.keys[i]]]...)}
+		in, created := object{"KeyId": a.keyName(i)}, product{}
+		if list := products[keyARN(east, a.keys[i])]; list != nil {
+			created = pick(a, list...)
 		}
 		switch s.operation {
 		case "Encrypt":
-			in["Plaintext"], in["EncryptionContext"] = "AAAA", w.context()
+			in["Plaintext"], in["EncryptionContext"] = "AAAA", a.context()
 		case "GenerateDataKey":
-			in["KeySpec"], in["EncryptionContext"] = "AES_256", w.context()
+			in["KeySpec"], in["EncryptionContext"] = "AES_256", a.context()
 		case "Decrypt":
 			in["CiphertextBlob"], in["EncryptionContext"] = created.data, created.context
-			in["KeyId"] = pick(w, in["KeyId"], nil)
+			in["KeyId"] = pick(a, in["KeyId"], nil)
 		case "ReEncrypt":
 			in = object{
-				"CiphertextBlob": created.data, "SourceEncryptionContext": created.context, "SourceKeyId": pick(w, in["KeyId"], nil),
-				"DestinationKeyId": w.keyName(pick(w, i, w.IntN(len(w.keys)))), "DestinationEncryptionContext": w.context(),
+				"CiphertextBlob": created.data, "SourceEncryptionContext": created.context, "SourceKeyId": pick(a, in["KeyId"], nil),
+				"DestinationKeyId": a.keyName(pick(a, i, a.IntN(len(a.keys)))), "DestinationEncryptionContext": a.context(),
 			}
 		case "Sign":
 			in["Message"], in["SigningAlgorithm"] = "AAAA", "ECDSA_SHA_256"
 		case "GenerateMac", "VerifyMac":
 			in["Message"], in["MacAlgorithm"], in["Mac"] = "AAAA", "HMAC_SHA_256", created.data
 		}
-		if w.IntN(40) == 0 && s.name != "pat" { // the partner's request without a key would be another account's
+		if a.IntN(40) == 0 && s.name != "pat" { // the partner's request without a key would be another account's
 			s.operation, in = "GenerateRandom", object{"NumberOfBytes": 8}
 		}
-		response, err := s.Call(w.t.Context(), east, s.operation, in)
-		kmstest.OK(w.t, err)
+		response, err := s.Call(a.t.Context(), east, s.operation, in)
+		kmstest.OK(a.t, err)
 		s.input, s.keys = in, keysIn(response)
 		if response.Code == "AccessDeniedException" {
 			denied = append(denied, s)
@@ -354,18 +354,18 @@ func keysIn(r endpoint.Response) (arns []string) {
 }
 
 // resend reports whether a request succeeds in west, with the replicas of the same keys.
-func (w *randomAccount) resend(s sent) bool { return w.keysInWest(s) == fmt.Sprint(s.keys) }
+func (a *randomAccount) resend(s sent) bool { return a.keysInWest(s) == fmt.Sprint(s.keys) }
 
 // keysInWest sends a request to west, and returns the keys that it used as ARNs of east, or "" if it failed.
-func (w *randomAccount) keysInWest(s sent) string {
+func (a *randomAccount) keysInWest(s sent) string {
 	in := maps.Clone(s.input)
 	for _, field := range []string{"KeyId", "SourceKeyId", "DestinationKeyId"} {
 		if name, ok := in[field].(string); ok {
 			in[field] = strings.Replace(name, east, west, 1)
 		}
 	}
-	response, err := s.Call(w.t.Context(), west, s.operation, in)
-	kmstest.OK(w.t, err)
+	response, err := s.Call(a.t.Context(), west, s.operation, in)
+	kmstest.OK(a.t, err)
 	if response.Code != "" {
 		return ""
 	}
@@ -374,23 +374,23 @@ func (w *randomAccount) keysInWest(s sent) string {
 
 // checkFixes runs a report's commands. Then west must allow nothing new that east denies, also to callers that the
 // report has not seen, and must serve what it served before with the same keys. It returns the commands' operations.
-func (w *randomAccount) checkFixes(r *Report) []string {
-	succeeded, denied := w.sendRandom(1200, w.callers)
+func (a *randomAccount) checkFixes(r *Report) []string {
+	succeeded, denied := a.sendRandom(1200, a.callers)
 	// One key's fix may complete a ReEncrypt whose other key was too permissive already.
 	denied = slices.DeleteFunc(denied, func(s sent) bool { return s.operation == "ReEncrypt" })
-	requests := slices.Concat(denied, succeeded, w.logged)
+	requests := slices.Concat(denied, succeeded, a.logged)
 	var before []string
 	for _, s := range requests {
-		before = append(before, w.keysInWest(s))
+		before = append(before, a.keysInWest(s))
 	}
-	applied := w.applyFixes(r)
-	w.t.Logf("applied %v; %d requests are denied in east", applied, len(denied))
+	applied := a.applyFixes(r)
+	a.t.Logf("applied %v; %d requests are denied in east", applied, len(denied))
 	for i, s := range requests {
-		switch after := w.keysInWest(s); {
+		switch after := a.keysInWest(s); {
 		case before[i] != "" && after != before[i]:
-			w.t.Errorf("the fixes broke %s's %s %v", s.name, s.operation, s.input)
+			a.t.Errorf("the fixes broke %s's %s %v", s.name, s.operation, s.input)
 		case before[i] == "" && after != "" && i < len(denied):
-			w.t.Errorf("the fixes allowed %s's %s %v, which east denies", s.name, s.operation, s.input)
+			a.t.Errorf("the fixes allowed %s's %s %v, which east denies", s.name, s.operation, s.input)
 		}
 	}
 	return applied
@@ -422,41 +422,41 @@ func predicted(r *Report) tally {
 	return counts
 }
 
-func (w *randomAccount) compare() *Report {
-	w.usage = map[string]string{}
-	w.signIn()
+func (a *randomAccount) compare() *Report {
+	a.usage = map[string]string{}
+	a.signIn()
 	for range 14 {
-		w.addKey()
+		a.addKey()
 	}
-	inLog := slices.DeleteFunc(slices.Clone(w.callers), func(c caller) bool { return c.name == "cy" || c.name == "batch" })
-	w.logged, _ = w.sendRandom(1500, inLog)
-	requests := w.logged
-	w.admin(east, "DisableKey", object{"KeyId": w.keys[0]})
-	w.admin(east, "PutKeyPolicy", object{"KeyId": w.keys[1], "Policy": keyPolicy(w.statements()...)})
-	fromAudit, err := w.run("")
-	kmstest.OK(w.t, err)
+	inLog := slices.DeleteFunc(slices.Clone(a.callers), func(c caller) bool { return c.name == "cy" || c.name == "batch" })
+	a.logged, _ = a.sendRandom(1500, inLog)
+	requests := a.logged
+	a.admin(east, "DisableKey", object{"KeyId": a.keys[0]})
+	a.admin(east, "PutKeyPolicy", object{"KeyId": a.keys[1], "Policy": keyPolicy(a.statements()...)})
+	fromAudit, err := a.run("")
+	kmstest.OK(a.t, err)
 	var trail strings.Builder
-	kmstest.OK(w.t, controlapi.Inspect(w.Client()).Audit(w.t.Context(), client.AuditQuery{}, func(r *audit.Record) error {
+	kmstest.OK(a.t, controlapi.Inspect(a.Client()).Audit(a.t.Context(), client.AuditQuery{}, func(r *audit.Record) error {
 		trail.WriteString(r.Line + "\n")
 		return nil
 	}))
-	fromTrail, err := w.run(writeFile(w.t, "trail", trail.String()))
-	kmstest.OK(w.t, err)
+	fromTrail, err := a.run(writeFile(a.t, "trail", trail.String()))
+	kmstest.OK(a.t, err)
 
 	used := map[string]bool{}
 	for _, s := range requests {
 		for _, key := range s.keys {
-			used[key] = used[key] || (s.operation != "DescribeKey" && !slices.Contains(s.keys, keyARN(east, w.keys[0])))
+			used[key] = used[key] || (s.operation != "DescribeKey" && !slices.Contains(s.keys, keyARN(east, a.keys[0])))
 		}
 	}
 	actual := tally{}
 	for _, s := range requests {
 		result, names := Fails, ""
-		if slices.Contains(s.keys, keyARN(east, w.keys[0])) {
+		if slices.Contains(s.keys, keyARN(east, a.keys[0])) {
 			result = keyRetired
 		} else if s.operation == "DescribeKey" && !used[s.keys[2]] {
 			result = notCounted
-		} else if w.resend(s) {
+		} else if a.resend(s) {
 			result = Works
 		}
 		for _, field := range []string{"KeyId", "SourceKeyId", "DestinationKeyId"} {
@@ -465,12 +465,12 @@ func (w *randomAccount) compare() *Report {
 		}
 		actual.add(s.name, s.operation, names, result, 1)
 	}
-	w.t.Logf("%d requests in %d groups: %v; as CloudTrail records: %v",
+	a.t.Logf("%d requests in %d groups: %v; as CloudTrail records: %v",
 		len(requests), len(fromAudit.Groups), fromAudit.Requests, fromTrail.Requests)
 	for _, report := range []*Report{fromAudit, fromTrail} {
 		got := predicted(report)
 		if len(got) != len(actual) {
-			w.t.Fatalf("%d kinds of request were predicted, but %d were sent", len(got), len(actual))
+			a.t.Fatalf("%d kinds of request were predicted, but %d were sent", len(got), len(actual))
 		}
 		for id, want := range actual {
 			// Only the records of sessions with a policy or tags lack facts, unless they count as AWS's.
@@ -478,7 +478,7 @@ func (w *randomAccount) compare() *Report {
 			noneWrong := got[id][Works] <= want[Works] && got[id][Fails] <= want[Fails]
 			allCounted := got[id][Works]+got[id][Fails]+got[id][unknown] == want[Works]+want[Fails]
 			if !maps.Equal(got[id], want) && !(mayBeUnknown && got[id][unknown] > 0 && noneWrong && allCounted) {
-				w.t.Errorf("%v (CloudTrail: %t): predicted %v, but got %v", id, report.External, got[id], want)
+				a.t.Errorf("%v (CloudTrail: %t): predicted %v, but got %v", id, report.External, got[id], want)
 			}
 		}
 	}

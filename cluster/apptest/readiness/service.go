@@ -93,54 +93,54 @@ func (c *check) moveContext(context map[string]string) map[string]string {
 	return moved
 }
 
-// moveRequest changes q, the request of a use, to name the services and resources of the target Region.
-func (c *check) moveRequest(q *region.RecordedRequest, u *Use) {
-	q.Principal = c.moveService(q.Principal)
-	if q.NewGrant != nil {
-		q.NewGrant = c.moveGrant(*q.NewGrant, u.forService)
+// moveRequest changes r, the request of a use, to name the services and resources of the target Region.
+func (c *check) moveRequest(r *region.RecordedRequest, u *Use) {
+	r.Principal = c.moveService(r.Principal)
+	if r.NewGrant != nil {
+		r.NewGrant = c.moveGrant(*r.NewGrant, u.forService)
 	}
 	if !u.forService {
 		return
 	}
-	q.Context = c.moveContext(u.Context)
-	q.Facts = maps.Clone(q.Facts)
-	for name, value := range q.Context {
-		needsName := func(t policy.Condition) bool { return !ignoresName(t, value) }
+	r.Context = c.moveContext(u.Context)
+	r.Facts = maps.Clone(r.Facts)
+	for name, value := range r.Context {
+		needsName := func(condition policy.Condition) bool { return !ignoresName(condition, value) }
 		if lostResource.MatchString(name) && slices.ContainsFunc(c.testsInTarget(u, contextKey+name), needsName) {
-			q.Facts[contextKey+strings.ToLower(name)] = "" // unknown
+			r.Facts[contextKey+strings.ToLower(name)] = "" // unknown
 		}
 	}
 }
 
 // ignoresName reports whether a test has the same result for every resource that a placeholder stands for.
-func ignoresName(t policy.Condition, placeholder string) bool {
-	hasWildcards := strings.Contains(t.Operator, "Like") || strings.Contains(t.Operator, "Arn")
-	if !hasWildcards || hasVariable(t.Values) {
-		return t.Operator == "Null"
+func ignoresName(c policy.Condition, placeholder string) bool {
+	hasWildcards := strings.Contains(c.Operator, "Like") || strings.Contains(c.Operator, "Arn")
+	if !hasWildcards || hasVariable(c.Values) {
+		return c.Operator == "Null"
 	}
 	namesBucket := func(pattern string) bool { return !strings.Contains(pattern, ":::*/") }
-	return matches(t.Values, placeholder) || !slices.ContainsFunc(t.Values, namesBucket)
+	return matches(c.Values, placeholder) || !slices.ContainsFunc(c.Values, namesBucket)
 }
 
-func (c *check) moveGrant(g kmsapi.CreateGrantRequest, forService bool) *kmsapi.CreateGrantRequest {
+func (c *check) moveGrant(r kmsapi.CreateGrantRequest, forService bool) *kmsapi.CreateGrantRequest {
 	move := func(principal *string) *string {
 		if principal == nil {
 			return nil
 		}
 		return new(c.moveService(*principal))
 	}
-	g.GranteePrincipal = move(g.GranteePrincipal)
-	g.GranteeServicePrincipal = move(g.GranteeServicePrincipal)
-	g.RetiringPrincipal = move(g.RetiringPrincipal)
-	g.RetiringServicePrincipal = move(g.RetiringServicePrincipal)
-	if old := g.Constraints; old != nil && forService {
-		g.Constraints = &kmsapi.GrantConstraints{
+	r.GranteePrincipal = move(r.GranteePrincipal)
+	r.GranteeServicePrincipal = move(r.GranteeServicePrincipal)
+	r.RetiringPrincipal = move(r.RetiringPrincipal)
+	r.RetiringServicePrincipal = move(r.RetiringServicePrincipal)
+	if old := r.Constraints; old != nil && forService {
+		r.Constraints = &kmsapi.GrantConstraints{
 			EncryptionContextEquals: c.moveContext(old.EncryptionContextEquals),
 			EncryptionContextSubset: c.moveContext(old.EncryptionContextSubset),
 			SourceArn:               new(moveARN(text(old.SourceArn), c.Region, c.ReadyIn)),
 		}
 	}
-	return &g
+	return &r
 }
 
 // constrainedPairs returns the encryption context in a grant's constraints, which may be nil.

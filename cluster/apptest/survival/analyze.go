@@ -73,7 +73,7 @@ func (s span) intersect(other span) span { return span{max(s.from, other.from), 
 
 func (s span) overlap(other span) time.Duration { return s.intersect(other).length() }
 
-func (f *injection) span() span { return span{f.begin, f.end} }
+func (in *injection) span() span { return span{in.begin, in.end} }
 
 func seconds(d time.Duration) float64 { return d.Round(time.Millisecond).Seconds() }
 
@@ -134,7 +134,8 @@ func (t *trace) impacts(faults []injection, end time.Duration) []Impact {
 	for i := range faults {
 		f := &faults[i]
 		period := periodOf(faults[i:], end)
-		overlapsOutage := slices.ContainsFunc(outages, func(o *injection) bool { return o.span().overlap(period) >= 0 })
+		overlaps := func(in *injection) bool { return in.span().overlap(period) >= 0 }
+		overlapsOutage := slices.ContainsFunc(outages, overlaps)
 		impacts[i] = Impact{
 			Fault:    f.String(),
 			Kind:     f.Kind,
@@ -165,7 +166,7 @@ func periodOf(faults []injection, end time.Duration) span {
 	if !changesKeys(f.Fault) {
 		return f.span()
 	}
-	if next := slices.IndexFunc(rest, func(x injection) bool { return x.Kind == f.Kind }); next >= 0 {
+	if next := slices.IndexFunc(rest, func(in injection) bool { return in.Kind == f.Kind }); next >= 0 {
 		return span{f.begin, rest[next].begin}
 	}
 	return span{f.begin, max(f.end, end)}
@@ -182,10 +183,10 @@ const (
 	hitByRule             // the request log says so
 )
 
-// attribute makes f the cause of each request in the period that no other fault explains better. It returns the
+// attribute makes in the cause of each request in the period that no other fault explains better. It returns the
 // number of requests to the fault's Regions.
-func (t *trace) attribute(f *injection, period span) (requests int) {
-	reached, evidenceFor := reaches(f.Fault), evidenceRanker(f.Fault)
+func (t *trace) attribute(in *injection, period span) (requests int) {
+	reached, evidenceFor := reaches(in.Fault), evidenceRanker(in.Fault)
 	for _, r := range t.during(period) {
 		if !reached(r.region) {
 			continue
@@ -193,8 +194,8 @@ func (t *trace) attribute(f *injection, period span) (requests int) {
 		requests++
 		e := evidenceFor(r.outcome)
 		// Faults come in order of their beginning, so of equal ones the latest at the request's arrival wins.
-		if e > r.evidence || (e == r.evidence && e != unrelated && f.begin <= r.start) {
-			r.cause, r.evidence = f, e
+		if e > r.evidence || (e == r.evidence && e != unrelated && in.begin <= r.start) {
+			r.cause, r.evidence = in, e
 		}
 	}
 	return requests

@@ -68,9 +68,9 @@ func holdOutage(
 
 // mayWorkWithout reports whether a program that has stayed in a Region during an outage may have worked all the same,
 // as with a cache that it refreshes now and then. A service without a load has no end that could show it.
-func (o *Options) mayWorkWithout(f *injection) bool {
-	named := slices.Contains(o.SurviveOutage, impaired(f.Fault))
-	return named && f.stayed && (o.Load != "" || !o.Service)
+func (o *Options) mayWorkWithout(in *injection) bool {
+	named := slices.Contains(o.SurviveOutage, impaired(in.Fault))
+	return named && in.stayed && (o.Load != "" || !o.Service)
 }
 
 // finishFaults tells the program that the faults have ended, and returns them all. working is done when the command or

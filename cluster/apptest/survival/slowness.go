@@ -19,14 +19,14 @@ const (
 
 // stall returns the part of a request's latency that no injected fault accounts for. On a busy machine, that can be
 // long enough to fail a correct program. ok is false if it is shorter than minStall.
-func (r *Report) stall(q *request) (s span, ok bool) {
-	whole := span{q.start, q.end}
+func (r *Report) stall(req *request) (s span, ok bool) {
+	whole := span{req.start, req.end}
 	s = whole
 	for n := 0; n < len(r.Faults) && s.length() >= minStall; n++ {
 		f := r.Faults[n].fault
 		keepsQuorum := r.shape.Nodes >= 3 && !isOutage(f.Fault) && slices.Contains(survivableKinds, f.Kind)
 		switch {
-		case f.span().overlap(whole) < 0 || impaired(f.Fault) != q.region || isTransient(f.Fault):
+		case f.span().overlap(whole) < 0 || impaired(f.Fault) != req.region || isTransient(f.Fault):
 		case f.Kind == chaos.Latency:
 			distribution, _ := lagprofile.ParseDist(f.Flags["latency"]) // set if By is not
 			s.from += cmp.Or(f.By, distribution.Longest())

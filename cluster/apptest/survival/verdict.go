@@ -329,13 +329,13 @@ func (r *Report) stillWaiting(o *Options) *Impact {
 }
 
 // precedesExit reports whether the program exited soon after a request, which may be nil.
-func (r *Report) precedesExit(q *request) bool { return q != nil && r.end-q.end <= crashDelay }
+func (r *Report) precedesExit(req *request) bool { return req != nil && r.end-req.end <= crashDelay }
 
 // causeOfExit returns the fault that is the likeliest reason for a bad exit code, or nil.
 func (r *Report) causeOfExit() *Impact {
 	// The program has stopped working after a call that it gave up, however long it then took to exit.
-	isFinal := func(q *request) bool {
-		return q != nil && r.trace.requests[len(r.trace.requests)-1].start-q.end <= crashDelay
+	isFinal := func(req *request) bool {
+		return req != nil && r.trace.requests[len(r.trace.requests)-1].start-req.end <= crashDelay
 	}
 	crashed := r.worst(
 		func(i *Impact) bool { return isFinal(i.lastGivenUp) },

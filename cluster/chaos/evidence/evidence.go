@@ -73,25 +73,25 @@ func Collect(
 }
 
 // SaveLogs copies the logs of the cluster's processes. Under `meridian serve`, the nodes have none of their own.
-func (e *Files) SaveLogs(c *client.Client) {
+func (f *Files) SaveLogs(c *client.Client) {
 	if supervisor, _ := process.Supervisor(c.Dir).Find(); supervisor.WholeCluster {
 		return
 	}
-	dir := e.Recording + logsSuffix
+	dir := f.Recording + logsSuffix
 	if err := nodelog.Save(c.Dir, c.File.LocalNodes(), dir); err != nil {
-		e.Problems = append(e.Problems, fmt.Errorf("cannot copy every log: %w", err))
+		f.Problems = append(f.Problems, fmt.Errorf("cannot copy every log: %w", err))
 	}
-	e.Saved = append(e.Saved, report.Fact{Name: "logs", Value: dir})
+	f.Saved = append(f.Saved, report.Fact{Name: "logs", Value: dir})
 }
 
 // saveEvents writes what `meridian events --key` shows for each key, which includes no key material.
-func (e *Files) saveEvents(ctx context.Context, c *client.Client, keys []string, render EventRenderer) {
+func (f *Files) saveEvents(ctx context.Context, c *client.Client, keys []string, render EventRenderer) {
 	if len(keys) == 0 {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, eventsTimeout)
 	defer cancel()
-	file := e.Recording + eventsSuffix
+	file := f.Recording + eventsSuffix
 	var all strings.Builder
 	for _, key := range keys {
 		title := "Events of key " + escape.Line(key)
@@ -101,14 +101,14 @@ func (e *Files) saveEvents(ctx context.Context, c *client.Client, keys []string,
 		if lines := strings.SplitAfter(diagram, "\n"); len(lines) > maxReportedEvents {
 			diagram = strings.Join(lines[:maxReportedEvents], "") + "The rest is in " + file
 		}
-		e.events = append(e.events, report.Section{Title: title, Blocks: []report.Block{report.Code(diagram)}})
+		f.events = append(f.events, report.Section{Title: title, Blocks: []report.Block{report.Code(diagram)}})
 	}
 
 	if err := os.WriteFile(file, []byte(all.String()), 0o600); err != nil {
-		e.Problems = append(e.Problems, fmt.Errorf("cannot save the events: %w", err))
+		f.Problems = append(f.Problems, fmt.Errorf("cannot save the events: %w", err))
 		return
 	}
-	e.Saved = append(e.Saved, report.Fact{Name: "events", Value: file})
+	f.Saved = append(f.Saved, report.Fact{Name: "events", Value: file})
 }
 
 // keyInText matches a key's ID in a verdict without a subject. A request ID looks like that of a single-Region key.
@@ -147,18 +147,18 @@ func violatedKeys(verdicts []clients.Verdict) (keys []string) {
 }
 
 // AddTo returns a function that writes the same report as write, with the events and the names of the saved files.
-func (e *Files) AddTo(write func(io.Writer) error) func(io.Writer) error {
+func (f *Files) AddTo(write func(io.Writer) error) func(io.Writer) error {
 	return func(w io.Writer) error {
 		out := w.(report.Output)
-		out.Evidence = e.events
-		out.Files = e.absolutePaths()
+		out.Evidence = f.events
+		out.Files = f.absolutePaths()
 		return write(out)
 	}
 }
 
 // absolutePaths returns the files for a reader who does not know the run's working directory.
-func (e *Files) absolutePaths() report.Facts {
-	files := slices.Clone(e.Saved)
+func (f *Files) absolutePaths() report.Facts {
+	files := slices.Clone(f.Saved)
 	for i, file := range files {
 		if path, err := filepath.Abs(file.Value); err == nil {
 			files[i].Value = path

@@ -73,7 +73,7 @@ type finding struct {
 func findingsOf(verdicts []clients.Verdict) (findings []finding) {
 	for _, v := range checkreport.CausesFirst(verdicts) {
 		f := newFinding(v)
-		isSame := func(g finding) bool { return g.checker == f.checker && g.violated == f.violated }
+		isSame := func(other finding) bool { return other.checker == f.checker && other.violated == f.violated }
 		i := slices.IndexFunc(findings, isSame) // "exits" has a verdict for each process
 		if i < 0 {
 			findings = append(findings, f)

@@ -153,13 +153,13 @@ func (k *Key) importParameters(region string) Response {
 	return k.wrapping[region]
 }
 
-func (k *Key) setImportParameters(region string, p Response) {
+func (k *Key) setImportParameters(region string, r Response) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if k.wrapping == nil {
 		k.wrapping = map[string]Response{}
 	}
-	k.wrapping[region] = p
+	k.wrapping[region] = r
 }
 
 // latestMaterial returns the number and ID of the material that NewMaterial imported last, or zero values.

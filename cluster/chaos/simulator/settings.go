@@ -41,7 +41,7 @@ func (t *Trial) changedSettings() (changed []setting) {
 // keepSettings restores the default of every setting whose name is not among kept.
 func (t *Trial) keepSettings(kept []setting) {
 	for _, s := range t.changedSettings() {
-		if !slices.ContainsFunc(kept, func(k setting) bool { return k.name == s.name }) {
+		if !slices.ContainsFunc(kept, func(other setting) bool { return other.name == s.name }) {
 			s.value.SetZero()
 		}
 	}

@@ -67,14 +67,16 @@ func TestSeedsWidenTheSearch(t *testing.T) {
 		schedule, _ := trial.Schedule()
 		for _, f := range schedule {
 			isolatesRegion := f.Kind == chaos.Isolate && !strings.Contains(f.Places[0], "/")
-			passesLimit := func(c chaos.Fault) bool {
-				return c.Kind == chaos.Clock && c.By > 30*time.Second && f.At < c.At && c.At < f.At+f.For
+			passesLimit := func(other chaos.Fault) bool {
+				return other.Kind == chaos.Clock && other.By > 30*time.Second && f.At < other.At && other.At < f.At+f.For
 			}
 			note("a partition that outlasts a handoff", isolatesRegion && slices.ContainsFunc(schedule, passesLimit))
 			note("a clock advance that deletes keys", f.Kind == chaos.Clock && f.By >= 7*24*time.Hour)
 			note("a clock advance that deletes none", f.Kind == chaos.Clock && f.By < 7*24*time.Hour)
 			changesMembers := f.Kind == chaos.Add || f.Kind == chaos.Remove || f.Kind == chaos.Replace
-			during := func(p chaos.Fault) bool { return p.Kind == chaos.Isolate && p.At < f.At && f.At < p.At+p.For }
+			during := func(other chaos.Fault) bool {
+				return other.Kind == chaos.Isolate && other.At < f.At && f.At < other.At+other.For
+			}
 			note("a change of membership in a partition", changesMembers && slices.ContainsFunc(schedule, during))
 		}
 	}

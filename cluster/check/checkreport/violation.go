@@ -69,7 +69,7 @@ func (r *Requests) markWrong(verdicts []clients.Verdict) {
 			continue
 		}
 		wrong := v.Example[v.Wrong-1]
-		isWrong := func(q request) bool { return q.Client == wrong.Client && q.End == wrong.End }
+		isWrong := func(req request) bool { return req.Client == wrong.Client && req.End == wrong.End }
 		if i := slices.IndexFunc(r.all, isWrong); i >= 0 {
 			r.all[i].wrong = true
 		}

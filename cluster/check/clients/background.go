@@ -13,19 +13,19 @@ type background struct {
 	mayReturn                         bool // its Region may have lost it, and get it back disabled
 }
 
-func (m *member) backgroundIn(v interval) background {
+func (m *member) backgroundIn(iv interval) background {
 	f := m.family
 	at := background{
-		mayBeAlone:      m.mayBeAlone(v),
-		mayLoseMaterial: m.mayLoseMaterial(v),
-		mayBeHandedOff:  f.unseenHandoffs(v.end),
-		takenOver:       v.end >= f.guaranteedUntil,
-		mayReturn:       m.returns.possibleIn(v),
+		mayBeAlone:      m.mayBeAlone(iv),
+		mayLoseMaterial: m.mayLoseMaterial(iv),
+		mayBeHandedOff:  f.unseenHandoffs(iv.end),
+		takenOver:       iv.end >= f.guaranteedUntil,
+		mayReturn:       m.returns.possibleIn(iv),
 	}
-	_, at.mayBeDeleted = m.deletion.mayHold(v, func(d *deadline) bool { return d.mayBeDue(v.end) })
-	if !f.mayBeSuspended(v.end) { // a suspended key does no scheduled work
-		at.mustBeDeleted = m.overdueDeletion(v) != nil
-		at.mustLoseMaterial = v.end < m.incompleteFrom && m.overdueExpiry(v) != nil
+	_, at.mayBeDeleted = m.deletion.mayHold(iv, func(d *deadline) bool { return d.mayBeDue(iv.end) })
+	if !f.mayBeSuspended(iv.end) { // a suspended key does no scheduled work
+		at.mustBeDeleted = m.overdueDeletion(iv) != nil
+		at.mustLoseMaterial = iv.end < m.incompleteFrom && m.overdueExpiry(iv) != nil
 	}
 	return at
 }

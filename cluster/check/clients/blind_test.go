@@ -106,10 +106,10 @@ var legalEdits = map[string]func(edit) bool{
 
 // mayBeOlder reports whether an edit removes the creation of a key, or changes the first request for an alias.
 func mayBeOlder(e edit) bool {
-	mentionsAlias := func(x history.Entry) bool {
-		inScope := x.Region == e.before.Region && x.Account == e.before.Account
-		isComplete := x.Operation == "ListAliases" && x.Outcome == history.OK && x.Request.Key == ""
-		return inScope && (isComplete || (x.Request.Alias == e.before.Request.Alias && x.Outcome == history.OK))
+	mentionsAlias := func(entry history.Entry) bool {
+		inScope := entry.Region == e.before.Region && entry.Account == e.before.Account
+		isComplete := entry.Operation == "ListAliases" && entry.Outcome == history.OK && entry.Request.Key == ""
+		return inScope && (isComplete || (entry.Request.Alias == e.before.Request.Alias && entry.Outcome == history.OK))
 	}
 	deletesAlias := e.after != nil && e.after.Operation == "DeleteAlias" && e.after.Outcome == history.OK
 	if e.before.Request.Alias != "" && (e.after == nil || deletesAlias) {
@@ -124,19 +124,19 @@ func dependsOnParameter(e edit) bool {
 	if e.after == nil {
 		return false
 	}
-	isAboutParameter := func(x *history.Entry) bool {
-		isOrigin := func(origin history.Entry) bool { return origin.Response.Bare == x.Request.Bare }
-		if x.Request.Blob != "" && !slices.ContainsFunc(e.h.Entries, isOrigin) { // it may be that of any key
+	isAboutParameter := func(entry *history.Entry) bool {
+		isOrigin := func(origin history.Entry) bool { return origin.Response.Bare == entry.Request.Bare }
+		if entry.Request.Blob != "" && !slices.ContainsFunc(e.h.Entries, isOrigin) { // it may be that of any key
 			return true
 		}
-		switch x.Code {
+		switch entry.Code {
 		case kmsapi.ValidationException, kmsapi.InvalidArnException, kmsapi.InvalidGrantTokenException,
 			kmsapi.IncorrectKeyMaterialException:
 			return true
 		case kmsapi.NotFoundException, kmsapi.IncorrectKeyException, kmsapi.AccessDeniedException:
-			return x.Operation == "ReEncrypt" // SourceKeyId
+			return entry.Operation == "ReEncrypt" // SourceKeyId
 		case kmsapi.UnsupportedOperationException:
-			return slices.Contains([]string{"GetParametersForImport", "GenerateDataKey", "Decrypt"}, x.Operation)
+			return slices.Contains([]string{"GetParametersForImport", "GenerateDataKey", "Decrypt"}, entry.Operation)
 		}
 		return false
 	}
@@ -236,16 +236,16 @@ func isUnobserved(e edit) bool {
 		return false
 	}
 	isAlias := e.before.Request.Alias != ""
-	concerns := func(x *history.Entry) bool {
+	concerns := func(entry *history.Entry) bool {
 		if isAlias {
-			return x.Region == e.before.Region && x.Account == e.before.Account
+			return entry.Region == e.before.Region && entry.Account == e.before.Account
 		}
-		inRegion := x.Region == e.before.Region || dropped.property == "rotation"
-		return inRegion && cmp.Or(x.Request.Key, x.Response.Key) == e.before.Request.Key
+		inRegion := entry.Region == e.before.Region || dropped.property == "rotation"
+		return inRegion && cmp.Or(entry.Request.Key, entry.Response.Key) == e.before.Request.Key
 	}
-	sameProperty := func(x *history.Entry) (write, bool) {
-		w, ok := writeOf(x)
-		return w, ok && x.Outcome == history.OK && concerns(x) && w.property == dropped.property
+	sameProperty := func(entry *history.Entry) (write, bool) {
+		w, ok := writeOf(entry)
+		return w, ok && entry.Outcome == history.OK && concerns(entry) && w.property == dropped.property
 	}
 	previous := ""
 	for i := range e.h.Entries[:e.index] {

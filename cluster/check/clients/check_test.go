@@ -33,9 +33,9 @@ func TestInjectedAnomalies(t *testing.T) {
 	const us = "eu-west-1" // a Region that the generated history does not use
 	key := func(request history.Request) history.Request { request.Key = "new"; return request }
 	make1 := call("x", us, "", "CreateKey", 1, 2, history.Request{Description: "one"}, history.Response{Key: "new", State: stateEnabled, Material: "m1"})
-	describe := func(start int64, a history.Response) history.Entry {
-		a.Key = "new"
-		return call("y", us, "strong", "DescribeKey", start, start+1, key(history.Request{}), a)
+	describe := func(start int64, resp history.Response) history.Entry {
+		resp.Key = "new"
+		return call("y", us, "strong", "DescribeKey", start, start+1, key(history.Request{}), resp)
 	}
 	do := func(op string, start int64) history.Entry {
 		return call("x", us, "", op, start, start+1, key(history.Request{Description: "two"}), history.Response{})

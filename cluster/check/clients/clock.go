@@ -36,25 +36,25 @@ func (c *conditions) reached(from int64, d time.Duration) int64 {
 	return at
 }
 
-// mostElapsed returns how much Region time may have passed during v. It is the inverse of [conditions.reached].
-func (c *conditions) mostElapsed(v interval) time.Duration {
+// mostElapsed returns how much Region time may have passed during iv. It is the inverse of [conditions.reached].
+func (c *conditions) mostElapsed(iv interval) time.Duration {
 	const unbounded = time.Duration(math.MaxInt64 / 2)
 	if !c.detailed {
 		return unbounded
 	}
-	elapsed := time.Duration(v.end - v.start)
+	elapsed := time.Duration(iv.end - iv.start)
 	for _, m := range c.clocks {
-		if m.At <= v.end && (m.Until >= v.start || m.Failed) {
+		if m.At <= iv.end && (m.Until >= iv.start || m.Failed) {
 			elapsed = min(elapsed+min(m.By, unbounded), unbounded)
 		}
 	}
 	return elapsed
 }
 
-// mayJump reports whether some Region's clock may have been advanced during v.
-func (c *conditions) mayJump(v interval) bool {
+// mayJump reports whether some Region's clock may have been advanced during iv.
+func (c *conditions) mayJump(iv interval) bool {
 	return !c.detailed || slices.ContainsFunc(c.clocks, func(m history.Mark) bool {
-		return m.At <= v.end && (m.Failed || m.Until >= v.start)
+		return m.At <= iv.end && (m.Failed || m.Until >= iv.start)
 	})
 }
 

@@ -55,9 +55,9 @@ func (a *analysis) checkConverged(f *family) {
 // nextChange returns when the key may change again after the mark "quiet" at time t.
 func (a *analysis) nextChange(f *family, t int64) int64 {
 	next := never
-	note := func(v interval) {
-		if v.end >= t {
-			next = min(next, v.start)
+	note := func(iv interval) {
+		if iv.end >= t {
+			next = min(next, iv.start)
 		}
 	}
 	for _, writes := range f.writes {
@@ -120,7 +120,7 @@ func (a *analysis) mayRotateAfter(f *family, t int64, materials ...string) bool 
 		return false
 	}
 	return slices.ContainsFunc(materials, func(material string) bool {
-		seenBefore := func(s materialRead) bool { return s.material == material && s.req.End < t }
+		seenBefore := func(r materialRead) bool { return r.material == material && r.req.End < t }
 		return !slices.ContainsFunc(f.materials, seenBefore)
 	})
 }
@@ -185,6 +185,6 @@ func (a *analysis) showsNoReplicas(f *family, r *request) bool {
 	if mayPrecedeKey || !r.strong() || r.End >= f.firstGap() || !f.atPrimary(r) {
 		return false
 	}
-	mayFollow := func(w *request) bool { return !w.ok() || w.End >= r.Start }
+	mayFollow := func(other *request) bool { return !other.ok() || other.End >= r.Start }
 	return !slices.ContainsFunc(f.writes["ReplicateKey"], mayFollow)
 }

@@ -115,21 +115,23 @@ func mayHaveErasedOnlyCopy(origin, r *request) bool {
 		return true
 	}
 	// In a split brain, the other primary can replicate the key even before it is deleted here.
-	recreates := func(w *request) bool { return w.Start <= r.End && w.lastEffect() >= m.family.guaranteedUntil }
+	recreates := func(other *request) bool {
+		return other.Start <= r.End && other.lastEffect() >= m.family.guaranteedUntil
+	}
 	return r.End >= m.family.knownUntil || slices.ContainsFunc(m.replications(), recreates)
 }
 
 // sharedOnlyImport reports whether the key had only one imported material until time t, and every Region had it before
 // the first takeover. Every key record then lists that material.
 func (f *family) sharedOnlyImport(t int64) bool {
-	addsMaterial := func(w *request) bool { return w.Request.NewMaterial && w.Start <= t }
+	addsMaterial := func(r *request) bool { return r.Request.NewMaterial && r.Start <= t }
 	if len(f.imports) == 0 || t >= f.knownUntil || slices.ContainsFunc(f.writes["ImportKeyMaterial"], addsMaterial) {
 		return false
 	}
 	if len(f.start.storedMaterials()) > 1 {
 		return false
 	}
-	precedesTakeover := func(w *request) bool { return w.ok() && w.End < f.guaranteedUntil }
+	precedesTakeover := func(r *request) bool { return r.ok() && r.End < f.guaranteedUntil }
 	for _, m := range f.members {
 		if !slices.ContainsFunc(m.writesIn("ImportKeyMaterial"), precedesTakeover) {
 			return false
@@ -150,9 +152,9 @@ func mayHaveDeletedPending(origin, r *request) bool {
 		if deletion.Region != r.Region || deletion.Start > r.End {
 			continue
 		}
-		undoes := func(w *request) bool {
-			sameCopy := w.Region == r.Region && w.Response.Material == deletion.Response.Material
-			return w.ok() && sameCopy && deletion.End < w.Start && w.End < r.Start
+		undoes := func(other *request) bool {
+			sameCopy := other.Region == r.Region && other.Response.Material == deletion.Response.Material
+			return other.ok() && sameCopy && deletion.End < other.Start && other.End < r.Start
 		}
 		if !deletion.ok() || !slices.ContainsFunc(f.writes["ImportKeyMaterial"], undoes) {
 			return true

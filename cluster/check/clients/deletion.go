@@ -109,20 +109,20 @@ func (m *member) isNotDeletingIn(r *request) bool {
 	return successStates(r)&deleting == 0
 }
 
-// mayBeAlone reports whether every other Region that had the key before v may have deleted it by the end of v.
-func (m *member) mayBeAlone(v interval) bool {
+// mayBeAlone reports whether every other Region that had the key before iv may have deleted it by the end of iv.
+func (m *member) mayBeAlone(iv interval) bool {
 	for _, other := range m.family.members {
-		if other != m && other.firstSeen < v.start && other.deletable > v.end {
+		if other != m && other.firstSeen < iv.start && other.deletable > iv.end {
 			return false
 		}
 	}
 	return true
 }
 
-// overdueDeletion returns the key's deletion date if that had certainly passed before v, and otherwise nil.
-func (m *member) overdueDeletion(v interval) *deadline {
-	due, ok := m.deletion.mayHold(v, func(d *deadline) bool { return d != nil })
-	_, mayWait := m.deletion.mayHold(v, func(d *deadline) bool { return d != nil && !d.isOverdue(v.start) })
+// overdueDeletion returns the key's deletion date if that had certainly passed before iv, and otherwise nil.
+func (m *member) overdueDeletion(iv interval) *deadline {
+	due, ok := m.deletion.mayHold(iv, func(d *deadline) bool { return d != nil })
+	_, mayWait := m.deletion.mayHold(iv, func(d *deadline) bool { return d != nil && !d.isOverdue(iv.start) })
 	if !ok || mayWait {
 		return nil
 	}

@@ -29,14 +29,14 @@ type editedCase struct {
 }
 
 // runEdited checks that each unedited recording passes, and that the verdicts on the edited one match.
-func runEdited(t *testing.T, o setup, cases map[string]editedCase) {
+func runEdited(t *testing.T, setup setup, cases map[string]editedCase) {
 	t.Parallel()
-	o.regions = []string{east, west}
+	setup.regions = []string{east, west}
 	for name, tc := range cases {
 		t.Run(name, func(t *testing.T) {
 			var text []byte
 			synctest.Test(t, func(t *testing.T) {
-				s := o.start(t)
+				s := setup.start(t)
 				text = s.recording(func() { tc.use(s) })
 			})
 			mustAccept(t, text)

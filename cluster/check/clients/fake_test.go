@@ -141,18 +141,18 @@ func (s *fakeService) doAlias(e *history.Entry) string {
 	return ""
 }
 
-func (s *fakeService) doKey(n int, e *history.Entry, p *fakeKey) string {
-	pending := p.state == statePending
+func (s *fakeService) doKey(n int, e *history.Entry, k *fakeKey) string {
+	pending := k.state == statePending
 	e.Response.Key = e.Request.Key
 	switch e.Operation {
 	case "DescribeKey":
-		e.Response = history.Response{Key: e.Request.Key, State: p.state, Description: p.text, Material: p.material}
+		e.Response = history.Response{Key: e.Request.Key, State: k.state, Description: k.text, Material: k.material}
 		return ""
 	case "CancelKeyDeletion":
 		if !pending {
 			return kmsapi.KMSInvalidStateException
 		}
-		p.state = stateDisabled
+		k.state = stateDisabled
 		return ""
 	}
 	if pending {
@@ -160,21 +160,21 @@ func (s *fakeService) doKey(n int, e *history.Entry, p *fakeKey) string {
 	}
 	switch e.Operation {
 	case "EnableKey":
-		p.state = stateEnabled
+		k.state = stateEnabled
 	case "DisableKey":
-		p.state = stateDisabled
+		k.state = stateDisabled
 	case "ScheduleKeyDeletion":
-		p.state = statePending
+		k.state = statePending
 	case "UpdateKeyDescription":
-		p.text = e.Request.Description
+		k.text = e.Request.Description
 	default:
-		if p.state == stateDisabled {
+		if k.state == stateDisabled {
 			return kmsapi.DisabledException
 		}
 		if e.Operation == "RotateKeyOnDemand" {
-			p.material = fmt.Sprint("m", n)
+			k.material = fmt.Sprint("m", n)
 		} else if e.Operation == "GenerateDataKey" {
-			e.Response.Material = p.material
+			e.Response.Material = k.material
 		}
 	}
 	return ""

@@ -125,10 +125,10 @@ func (a *analysis) expiryDate(validTo int64, cause, from *request) *deadline {
 	return a.deadlineOn(validTo, cause, from)
 }
 
-// settingsIn returns the writes to the copy of material x in the Region of m.
-func (x *importedMaterial) settingsIn(m *member, expiries map[*request]*deadline) []setting {
+// settingsIn returns the writes to the copy of material im in the Region of m.
+func (im *importedMaterial) settingsIn(m *member, expiries map[*request]*deadline) []setting {
 	var settings []setting
-	mayConcern := func(r *request) bool { return !r.ok() || r.Response.Material == x.id }
+	mayConcern := func(r *request) bool { return !r.ok() || r.Response.Material == im.id }
 	for _, r := range m.writesIn("ImportKeyMaterial") {
 		if mayConcern(r) {
 			settings = append(settings, setting{stepOf(r), expiries[r]})
@@ -139,7 +139,7 @@ func (x *importedMaterial) settingsIn(m *member, expiries map[*request]*deadline
 		case !mayConcern(r):
 		case r.key == m:
 			settings = append(settings, setting{step: stepOf(r)})
-		case !x.first: // the primary's deletion of pending material reaches the replicas at some later time
+		case !im.first: // the primary's deletion of pending material reaches the replicas at some later time
 			s := stepOf(r).asOptional()
 			s.expires = 0
 			settings = append(settings, setting{step: s})
@@ -156,33 +156,34 @@ func (f *family) knowsImports(t int64) bool { return t < f.importsKnownUntil }
 
 // mayNeedSeveral reports whether the key may have been rotated to a second imported material by time t.
 func (f *family) mayNeedSeveral(t int64) bool {
-	isSecond := func(x *importedMaterial) bool { return !x.first && x.permanent <= t }
+	isSecond := func(im *importedMaterial) bool { return !im.first && im.permanent <= t }
 	return f.mayImport && (!f.knowsImports(t) || slices.ContainsFunc(f.imports, isSecond))
 }
 
-// needs reports whether the key is known to be unusable without a material during v. That is so of its first
+// needs reports whether the key is known to be unusable without a material during iv. That is so of its first
 // one, and of any that has been current, unless a restore or takeover has undone its rotation.
-func (m *member) needs(material string, v interval) bool {
+func (m *member) needs(material string, iv interval) bool {
 	f := m.family
-	isFirst := func(x *importedMaterial) bool { return x.first && x.id == material }
-	if f.knowsImports(v.end) && slices.ContainsFunc(f.imports, isFirst) {
+	isFirst := func(im *importedMaterial) bool { return im.first && im.id == material }
+	if f.knowsImports(iv.end) && slices.ContainsFunc(f.imports, isFirst) {
 		return true
 	}
 	since, wasCurrent := m.currentSince[material]
-	return wasCurrent && since < v.start && v.end < min(f.restored, f.guaranteedUntil)
+	return wasCurrent && since < iv.start && iv.end < min(f.restored, f.guaranteedUntil)
 }
 
 // mayNeed reports whether a material may be permanent by time t.
 func (f *family) mayNeed(material string, t int64) bool {
-	i := slices.IndexFunc(f.imports, func(x *importedMaterial) bool { return x.id == material })
+	i := slices.IndexFunc(f.imports, func(im *importedMaterial) bool { return im.id == material })
 	return !f.knowsImports(t) || i < 0 || f.imports[i].permanent <= t
 }
 
 // mayReimport reports whether the key may accept the material of r without the import type NEW_KEY_MATERIAL. That
 // needs it to be the first material, or one that another request has added.
 func (f *family) mayReimport(r *request) bool {
-	mayAdd := func(w *request) bool {
-		return w.Request.NewMaterial && w.Start <= r.End && (!w.ok() || w.Response.Material == r.Response.Material)
+	mayAdd := func(other *request) bool {
+		mayBeSame := !other.ok() || other.Response.Material == r.Response.Material
+		return other.Request.NewMaterial && other.Start <= r.End && mayBeSame
 	}
 	_, addedEarlier := f.start.storedMaterial(r.Response.Material)
 	mayBeAdded := addedEarlier || slices.ContainsFunc(f.writes["ImportKeyMaterial"], mayAdd)
@@ -192,39 +193,39 @@ func (f *family) mayReimport(r *request) bool {
 // noMaterial is an ID that no material has.
 const noMaterial = "\x00none"
 
-// lacks reports whether, during v, the key's Region may lack a permanent material other than except, and whether it
+// lacks reports whether, during iv, the key's Region may lack a permanent material other than except, and whether it
 // certainly does.
-func (m *member) lacks(except string, v interval) (may, must bool) {
+func (m *member) lacks(except string, iv interval) (may, must bool) {
 	f := m.family
-	if !f.knowsImports(v.end) {
+	if !f.knowsImports(iv.end) {
 		return true, false
 	}
 	if len(f.imports) == 0 {
 		return true, true
 	}
 	for _, x := range f.imports {
-		if x.id == except || x.permanent > v.end {
+		if x.id == except || x.permanent > iv.end {
 			continue
 		}
-		_, mayLack := x.copies[m].mayHold(v, func(d *deadline) bool { return d == nil || d.mayBeDue(v.end) })
-		_, mayHave := x.copies[m].mayHold(v, func(d *deadline) bool { return d != nil })
+		_, mayLack := x.copies[m].mayHold(iv, func(d *deadline) bool { return d == nil || d.mayBeDue(iv.end) })
+		_, mayHave := x.copies[m].mayHold(iv, func(d *deadline) bool { return d != nil })
 		may = may || mayLack
-		must = must || (!mayHave && m.needs(x.id, v))
+		must = must || (!mayHave && m.needs(x.id, iv))
 	}
 	return may, must
 }
 
-// mayLoseMaterial reports whether a usable key may come to need an import during v, without a request in its Region.
+// mayLoseMaterial reports whether a usable key may come to need an import during iv, without a request in its Region.
 // Either a material expires, or the primary rotates to one that this Region lacks.
-func (m *member) mayLoseMaterial(v interval) bool {
+func (m *member) mayLoseMaterial(iv interval) bool {
 	f := m.family
-	if !f.knowsImports(v.end) {
+	if !f.knowsImports(iv.end) {
 		return f.mayImport
 	}
-	return slices.ContainsFunc(f.imports, func(x *importedMaterial) bool {
-		isLost := func(d *deadline) bool { return d.mayBeDue(v.end) || (d == nil && !x.first) }
-		_, found := x.copies[m].mayHold(v, isLost)
-		return found && x.permanent <= v.end
+	return slices.ContainsFunc(f.imports, func(im *importedMaterial) bool {
+		isLost := func(d *deadline) bool { return d.mayBeDue(iv.end) || (d == nil && !im.first) }
+		_, found := im.copies[m].mayHold(iv, isLost)
+		return found && im.permanent <= iv.end
 	})
 }
 
@@ -260,30 +261,30 @@ func (m *member) showsExpiry(r *request) bool {
 	return s.excuse == expiredUnseen && !m.mayBe(s.expected&^pendingImport, r.interval())
 }
 
-// nextExpiry returns the earliest expiry date that a material may have during v, or nil.
-func (m *member) nextExpiry(v interval) (next *deadline) {
+// nextExpiry returns the earliest expiry date that a material may have during iv, or nil.
+func (m *member) nextExpiry(iv interval) (next *deadline) {
 	for _, x := range m.family.imports {
-		d, ok := x.copies[m].mayHold(v, func(d *deadline) bool { return d != nil && d.cause != nil })
-		if ok && x.permanent <= v.end && (next == nil || d.after < next.after) {
+		d, ok := x.copies[m].mayHold(iv, func(d *deadline) bool { return d != nil && d.cause != nil })
+		if ok && x.permanent <= iv.end && (next == nil || d.after < next.after) {
 			next = d
 		}
 	}
 	return next
 }
 
-// overdueExpiry returns the expiry date of a permanent material if that had certainly passed before v, and otherwise
+// overdueExpiry returns the expiry date of a permanent material if that had certainly passed before iv, and otherwise
 // nil. Material does not expire while it is pending rotation, or while the primary is moving.
-func (m *member) overdueExpiry(v interval) *deadline {
+func (m *member) overdueExpiry(iv interval) *deadline {
 	f := m.family
-	if !f.knowsImports(v.end) || f.firstHandoff <= v.end {
+	if !f.knowsImports(iv.end) || f.firstHandoff <= iv.end {
 		return nil
 	}
 	for _, x := range f.imports {
 		mayRemain := func(d *deadline) bool {
-			return !d.isOverdue(v.start) || !m.needs(x.id, interval{d.advance.At, v.end})
+			return !d.isOverdue(iv.start) || !m.needs(x.id, interval{d.advance.At, iv.end})
 		}
-		if _, found := x.copies[m].mayHold(v, mayRemain); !found {
-			d, _ := x.copies[m].mayHold(v, func(*deadline) bool { return true })
+		if _, found := x.copies[m].mayHold(iv, mayRemain); !found {
+			d, _ := x.copies[m].mayHold(iv, func(*deadline) bool { return true })
 			return d
 		}
 	}

@@ -137,14 +137,14 @@ type search struct {
 }
 
 // run looks for a linearization of steps that starts in a given state, and returns its last state.
-func (x search) run(from state, steps []*step) (state, porcupine.CheckResult) {
-	timeout := time.Until(x.deadline)
+func (s search) run(from state, steps []*step) (state, porcupine.CheckResult) {
+	timeout := time.Until(s.deadline)
 	if timeout <= 0 {
 		return from, porcupine.Unknown
 	}
 	final := new(state)
 	ops := append(porcupineOperations(steps), porcupine.Operation{Input: (*step)(nil), Call: never, Return: never})
-	result := porcupine.CheckOperationsTimeout(x.model(from, final), ops, timeout)
+	result := porcupine.CheckOperationsTimeout(s.model(from, final), ops, timeout)
 	if result != porcupine.Ok {
 		return from, result
 	}
@@ -160,22 +160,22 @@ type failure struct {
 // all checks the steps chunk by chunk, each from the state in which a linearization of the earlier
 // ones ended. If a chunk fails, another linearization may have been the right one, so it is tried
 // again with more and more of its predecessors. The history fails only if they fail from every state.
-func (x search) all(steps []*step) (failure, porcupine.CheckResult) {
+func (s search) all(steps []*step) (failure, porcupine.CheckResult) {
 	bounds := splitPoints(steps, chunkSteps)
-	reached := []state{x.initialState()}
+	reached := []state{s.initialState()}
 	for i := 1; i < len(bounds); i++ {
 		for back := 1; len(reached) == i; back *= 2 {
 			first := max(0, i-back)
 			part := steps[bounds[first]:bounds[i]]
-			after, result := x.run(reached[first], part)
+			after, result := s.run(reached[first], part)
 			if result == porcupine.Ok {
 				reached = append(reached, after)
 				continue
 			}
 			from := reached[0]
 			if first > 0 && result == porcupine.Illegal {
-				from = x.unknownState(steps[:bounds[first]])
-				_, result = x.run(from, part)
+				from = s.unknownState(steps[:bounds[first]])
+				_, result = s.run(from, part)
 			}
 			if result != porcupine.Ok {
 				return failure{from, bounds[first], bounds[i]}, result

@@ -325,12 +325,12 @@ type losesFirstResponse struct {
 	lost bool
 }
 
-func (c *losesFirstResponse) Do(r *http.Request) (*http.Response, error) {
-	response, err := c.next.Do(r)
-	if err != nil || c.lost {
+func (l *losesFirstResponse) Do(r *http.Request) (*http.Response, error) {
+	response, err := l.next.Do(r)
+	if err != nil || l.lost {
 		return response, err
 	}
-	c.lost = true
+	l.lost = true
 	return nil, errors.Join(errors.New("the response was lost"), response.Body.Close())
 }
 

@@ -22,7 +22,9 @@ const day = 24 * time.Hour
 // An interval is a closed range of times in a history.
 type interval struct{ start, end int64 }
 
-func (a interval) overlaps(b interval) bool { return a.start <= b.end && b.start <= a.end }
+func (iv interval) overlaps(other interval) bool {
+	return iv.start <= other.end && other.start <= iv.end
+}
 
 func intervalOf(m history.Mark) interval { return interval{m.At, m.Until} }
 
@@ -41,10 +43,10 @@ func merged(list ...[]interval) []interval {
 	return union
 }
 
-// anyOverlaps reports whether v overlaps one of the intervals that [merged] returned.
-func anyOverlaps(union []interval, v interval) bool {
-	i := countWhile(union, func(u interval) bool { return u.end < v.start })
-	return i < len(union) && union[i].overlaps(v)
+// anyOverlaps reports whether iv overlaps one of the intervals that [merged] returned.
+func anyOverlaps(union []interval, iv interval) bool {
+	i := countWhile(union, func(other interval) bool { return other.end < iv.start })
+	return i < len(union) && union[i].overlaps(iv)
 }
 
 // countWhile returns the length of the prefix of list for which in is true. in must be false for all
@@ -149,7 +151,7 @@ func newConditions(h *history.History) *conditions {
 }
 
 // assumeEveryFault adds each kind of fault and operator action for a period of which they are unknown.
-func (c *conditions) assumeEveryFault(v interval, entries []history.Entry) {
+func (c *conditions) assumeEveryFault(iv interval, entries []history.Entry) {
 	const anyAdvance = 100 * 365 * day
 	for _, m := range []history.Mark{
 		{Kind: history.KindClock, By: anyAdvance, Failed: true}, // so that no work must have been done
@@ -160,12 +162,12 @@ func (c *conditions) assumeEveryFault(v interval, entries []history.Entry) {
 		{Kind: "request"},
 		{Kind: "partition"},
 	} {
-		m.At, m.Until = v.start, v.end
+		m.At, m.Until = iv.start, iv.end
 		c.add(m)
 	}
 	// No key may survive a reset, so that needs evidence.
 	for _, m := range inferredMarks(entries) {
-		if m.Kind == history.KindReset && v.overlaps(intervalOf(m)) {
+		if m.Kind == history.KindReset && iv.overlaps(intervalOf(m)) {
 			c.add(m)
 		}
 	}

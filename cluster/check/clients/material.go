@@ -246,7 +246,7 @@ func (a *analysis) mayAbandon(f *family, r *request) bool {
 	if !f.mayImport || r.End < min(a.firstLag, f.knownUntil) {
 		return false
 	}
-	mayFollow := func(w *request) bool { return w.lastEffect() >= r.Start }
+	mayFollow := func(other *request) bool { return other.lastEffect() >= r.Start }
 	addsReplica := slices.ContainsFunc(f.writes["ReplicateKey"], mayFollow)
 	return f.knownUntil != never || addsReplica || len(f.writes["DeleteImportedKeyMaterial"]) > 0
 }

@@ -62,9 +62,9 @@ func (q query) matches(statements []history.Statement) certainty {
 	return best
 }
 
-// isGranted reports whether CreateGrant g may name the caller and the action.
-func (q query) isGranted(g *request) bool {
-	return q.names(g.Request.Grantee) != no && slices.Contains(strings.Split(g.Request.Operations, ","), q.action)
+// isGranted reports whether CreateGrant r may name the caller and the action.
+func (q query) isGranted(r *request) bool {
+	return q.names(r.Request.Grantee) != no && slices.Contains(strings.Split(r.Request.Operations, ","), q.action)
 }
 
 // names reports whether a principal of a policy or grant stands for the caller. An account stands for all of its

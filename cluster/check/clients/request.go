@@ -183,8 +183,8 @@ func withSeveralNodes(entries []history.Entry) map[string]bool {
 func splitAtResets(requests []*request, resets []interval) [][]*request {
 	parts := make([][]*request, len(resets)+1)
 	for _, r := range requests {
-		first := countWhile(resets, func(v interval) bool { return v.end < r.Start })
-		last := countWhile(resets, func(v interval) bool { return v.start <= r.End })
+		first := countWhile(resets, func(iv interval) bool { return iv.end < r.Start })
+		last := countWhile(resets, func(iv interval) bool { return iv.start <= r.End })
 		if first == last {
 			parts[first] = append(parts[first], r)
 			continue

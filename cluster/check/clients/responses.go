@@ -166,8 +166,8 @@ func (a *analysis) wrongMaterial(r *request) string {
 	}
 	f := r.key.family
 	material := r.currentMaterial()
-	mayBeCurrent := func(x *importedMaterial) bool {
-		return (x.id == material || x.id == unseenMaterial) && x.permanent <= r.End
+	mayBeCurrent := func(im *importedMaterial) bool {
+		return (im.id == material || im.id == unseenMaterial) && im.permanent <= r.End
 	}
 	switch {
 	case r.op.effect == importMaterial && !r.Request.NewMaterial && !f.mayReimport(r):

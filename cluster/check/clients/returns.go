@@ -34,13 +34,13 @@ func (a *analysis) findReturns(m *member) {
 	}
 }
 
-// possibleIn reports whether a response in window v may show a key that has arrived disabled.
-func (r *regionReturns) possibleIn(v interval) bool {
-	sinceAddition := interval{always, v.end}
+// possibleIn reports whether a response in window iv may show a key that has arrived disabled.
+func (r *regionReturns) possibleIn(iv interval) bool {
+	sinceAddition := interval{always, iv.end}
 	for _, addition := range r.additions {
-		if addition.End < v.start {
+		if addition.End < iv.start {
 			sinceAddition.start = max(sinceAddition.start, addition.Start)
 		}
 	}
-	return v.end >= r.from && slices.ContainsFunc(r.losses, sinceAddition.overlaps)
+	return iv.end >= r.from && slices.ContainsFunc(r.losses, sinceAddition.overlaps)
 }

@@ -66,7 +66,7 @@ func (f *family) findRotationSchedules() {
 		longestSoFar = max(longestSoFar, s.period)
 		if alone && s.longest == s.period {
 			s.certainUntil = never
-			if next := slices.IndexFunc(later, func(w *request) bool { return !w.keeps(s.period) }); next >= 0 {
+			if next := slices.IndexFunc(later, func(other *request) bool { return !other.keeps(s.period) }); next >= 0 {
 				s.certainUntil = later[next].Start
 			}
 		}
@@ -99,7 +99,7 @@ func (a *analysis) mayHaveRotated(f *family, n int, r *request) bool {
 		}
 	}
 	if f.creation == nil { // the key may be older than the history
-		mayBeStale := func(s materialRead) bool { return !s.req.strong() }
+		mayBeStale := func(m materialRead) bool { return !m.req.strong() }
 		if (f.multi && f.start == nil) || slices.ContainsFunc(f.materials, mayBeStale) {
 			return true // a replica or a stale read can show any number of materials from before the history
 		}

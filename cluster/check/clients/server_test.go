@@ -56,10 +56,10 @@ func (s server) as(account string) server {
 }
 
 // record runs use against a new server, and returns the recording, which ends with a sweep.
-func record(t *testing.T, o setup, use func(server)) (text []byte) {
-	o.regions = []string{east, west}
+func record(t *testing.T, setup setup, use func(server)) (text []byte) {
+	setup.regions = []string{east, west}
 	synctest.Test(t, func(t *testing.T) {
-		s := o.start(t)
+		s := setup.start(t)
 		text = s.recording(func() {
 			use(s)
 			kmstest.OK(t, s.sweep())
@@ -332,8 +332,8 @@ func TestEveryLostWriteIsFound(t *testing.T) {
 }
 
 // isSetup reports whether a line of the tested operation only prepared the key, in another Region.
-func isSetup(operation string, x subject, line string) bool {
-	return operation == "ImportKeyMaterial" && !strings.Contains(line, `"region":"`+x.region+`"`)
+func isSetup(operation string, s subject, line string) bool {
+	return operation == "ImportKeyMaterial" && !strings.Contains(line, `"region":"`+s.region+`"`)
 }
 
 // TestAwkwardRecordingsPass records correct executions that are easy to take for violations. Where a

@@ -258,11 +258,11 @@ func (a *analysis) addHandoffs(f *family) {
 	}
 }
 
-// showsPrimaryIn reports whether a linearizable response that ended during v shows region acting as the primary.
-func (f *family) showsPrimaryIn(region string, v interval) bool {
-	first := countWhile(f.requests, func(r *request) bool { return r.End < v.start })
+// showsPrimaryIn reports whether a linearizable response that ended during iv shows region acting as the primary.
+func (f *family) showsPrimaryIn(region string, iv interval) bool {
+	first := countWhile(f.requests, func(r *request) bool { return r.End < iv.start })
 	for _, r := range f.requests[first:] {
-		if r.End > v.end {
+		if r.End > iv.end {
 			break
 		}
 		if r.Region == region && r.strong() && f.provesPrimary(r) {
@@ -315,16 +315,16 @@ func (f *family) handoffEnd(r *request, notUpdating witnessList) int64 {
 	return end
 }
 
-// mayAbort reports whether the handoff that r began can have been aborted during v.
-func (a *analysis) mayAbort(f *family, r *request, v interval) bool {
+// mayAbort reports whether the handoff that r began can have been aborted during iv.
+func (a *analysis) mayAbort(f *family, r *request, iv interval) bool {
 	const handoffTimeout = 29 * time.Second
 	target := f.members[r.Request.ToRegion]
-	if v.end == never || time.Duration(v.end-v.start) > handoffTimeout || a.mayJump(v) {
+	if iv.end == never || time.Duration(iv.end-iv.start) > handoffTimeout || a.mayJump(iv) {
 		return true
 	}
-	mayChangePolicy := firstStart(target.writesIn("PutKeyPolicy")) <= v.end
-	mayBeDenied := a.mayLackPrecheck(r) || mayChangePolicy || anyOverlaps(a.identity, v)
-	return mayBeDenied || f.mayBeSuspended(v.end) || target.mayBe(disabled|pendingImport|deleting, v)
+	mayChangePolicy := firstStart(target.writesIn("PutKeyPolicy")) <= iv.end
+	mayBeDenied := a.mayLackPrecheck(r) || mayChangePolicy || anyOverlaps(a.identity, iv)
+	return mayBeDenied || f.mayBeSuspended(iv.end) || target.mayBe(disabled|pendingImport|deleting, iv)
 }
 
 // addMemberSteps models the list of Regions of multi-Region key f, with one register per Region that is
@@ -407,7 +407,7 @@ func (a *analysis) isMissingAfterQuiet(f *family, r *request) bool {
 		return false
 	}
 	quiet := f.quietBefore(r.Start)
-	isLater := func(w *request) bool { return w.End >= quiet }
+	isLater := func(other *request) bool { return other.End >= quiet }
 	return quiet != always && !slices.ContainsFunc(r.key.replications(), isLater)
 }
 

@@ -17,9 +17,9 @@ const (
 // shrink minimizes a history that is not linearizable. It makes only removals that cannot introduce a
 // false violation: a suffix and a prefix that are cut when no request is in flight, and requests that
 // changed nothing. Writes in the middle stay, because reads of their values would look invalid.
-func (x search) shrink(all []*step, f failure) []*step {
+func (s search) shrink(all []*step, f failure) []*step {
 	fails := func(from state, part []*step) bool {
-		_, result := x.run(from, part)
+		_, result := s.run(from, part)
 		return result == porcupine.Illegal
 	}
 	steps := all[f.start:f.end]
@@ -28,7 +28,7 @@ func (x search) shrink(all []*step, f failure) []*step {
 	steps = steps[:bounds[n]]
 
 	starts := bounds[1:max(n, 1)]
-	after := func(start int) state { return x.unknownState(all[:f.start+start]) }
+	after := func(start int) state { return s.unknownState(all[:f.start+start]) }
 	if n := countWhile(starts, func(start int) bool { return fails(after(start), steps[start:]) }); n > 0 {
 		f.from = after(starts[n-1])
 		steps = steps[starts[n-1]:]

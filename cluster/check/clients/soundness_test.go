@@ -44,25 +44,25 @@ type setup struct {
 	flags      []string
 }
 
-func (o setup) start(t *testing.T) server {
-	options := bubbletest.Options{Options: operate.Options{Nodes: o.nodes}}
+func (s setup) start(t *testing.T) server {
+	options := bubbletest.Options{Options: operate.Options{Nodes: s.nodes}}
 	options.Change = func(c *node.Config) {
-		if o.dropIn {
+		if s.dropIn {
 			c.Cluster.DropIn = true
 		}
-		if o.nodes > 1 && o.level != "" {
+		if s.nodes > 1 && s.level != "" {
 			c.Machine.OnWrite = testkit.DelayApplies(c.Machine.OnWrite)
 		}
 	}
-	if o.persistent {
+	if s.persistent {
 		options.DataDir = t.TempDir()
 	}
-	flags := append([]string{"--allow-stale-reads", "--regions", strings.Join(o.regions, ",")}, o.flags...)
-	if o.lag != "" {
-		flags = append(flags, "--lag", o.lag)
+	flags := append([]string{"--allow-stale-reads", "--regions", strings.Join(s.regions, ",")}, s.flags...)
+	if s.lag != "" {
+		flags = append(flags, "--lag", s.lag)
 	}
-	if o.level != "" {
-		flags = append(flags, "--consistency", o.level)
+	if s.level != "" {
+		flags = append(flags, "--consistency", s.level)
 	}
 	return server{Cluster: bubbletest.Serve(t, options, flags...), t: t}
 }
@@ -248,9 +248,9 @@ func recordRandom(t *testing.T, seed uint64) []byte {
 }
 
 // round runs a few clients, and sometimes an operator, at the same time.
-func (x *traffic) round(d dice, actions []operatorAction) {
-	if len(x.keys) < 2 || d.chance(0.05) {
-		x.createKey(d)
+func (tr *traffic) round(d dice, actions []operatorAction) {
+	if len(tr.keys) < 2 || d.chance(0.05) {
+		tr.createKey(d)
 	}
 	pause := func(d dice) {
 		if d.chance(0.1) { // virtual time costs CPU time
@@ -263,16 +263,16 @@ func (x *traffic) round(d dice, actions []operatorAction) {
 		running.Go(func() {
 			for range 1 + own.IntN(6) {
 				pause(own)
-				x.request(own)
+				tr.request(own)
 			}
 		})
 	}
 	if len(actions) > 0 && d.chance(0.15) {
 		pause(d)
-		ctx, cancel := context.WithTimeout(x.t.Context(), 20*time.Second)
+		ctx, cancel := context.WithTimeout(tr.t.Context(), 20*time.Second)
 		defer cancel()
-		if err := oneOf(d, actions...)(ctx, x, d.fork()); err != nil {
-			x.t.Log(err) // a failed action is part of the test
+		if err := oneOf(d, actions...)(ctx, tr, d.fork()); err != nil {
+			tr.t.Log(err) // a failed action is part of the test
 		}
 	}
 	running.Wait()
@@ -282,33 +282,33 @@ type operatorAction func(context.Context, *traffic, dice) error
 
 var operatorActions = []operatorAction{
 	advanceClock, advanceClock, partition, setLag, addRule, restartNode, bypass, forcePromote,
-	func(_ context.Context, x *traffic, _ dice) error { return x.sweepWithin(time.Second) },
+	func(_ context.Context, tr *traffic, _ dice) error { return tr.sweepWithin(time.Second) },
 }
 
-func advanceClock(ctx context.Context, x *traffic, d dice) error {
-	_, err := x.api().AdvanceClock(ctx, oneOf(d, time.Second, time.Hour, 4*day, 7*day, 8*day, 90*day, 366*day))
+func advanceClock(ctx context.Context, tr *traffic, d dice) error {
+	_, err := tr.api().AdvanceClock(ctx, oneOf(d, time.Second, time.Hour, 4*day, 7*day, 8*day, 90*day, 366*day))
 	return err
 }
 
-func partition(ctx context.Context, x *traffic, d dice) error {
+func partition(ctx context.Context, tr *traffic, d dice) error {
 	if d.chance(0.5) {
-		return errors.Join(x.api().Heal(ctx), x.api().Do(ctx, "POST", "/replication/resume", input{}, nil))
+		return errors.Join(tr.api().Heal(ctx), tr.api().Do(ctx, "POST", "/replication/resume", input{}, nil))
 	}
 	if d.chance(0.3) {
-		return x.PauseSync(ctx, oneOf(d, x.regions...), true)
+		return tr.PauseSync(ctx, oneOf(d, tr.regions...), true)
 	}
-	return x.api().Do(ctx, "POST", "/partitions", input{"regions": []string{east, oneOf(d, x.regions[1:]...)}}, nil)
+	return tr.api().Do(ctx, "POST", "/partitions", input{"regions": []string{east, oneOf(d, tr.regions[1:]...)}}, nil)
 }
 
-func setLag(ctx context.Context, x *traffic, d dice) error {
+func setLag(ctx context.Context, tr *traffic, d dice) error {
 	in := input{"profile": oneOf(d, append(lagprofile.Presets(), "instant", "instant")...)}
 	if d.chance(0.5) {
 		in = input{"class": oneOf(d, lagprofile.Classes()...), "latency": oneOf(d, "50ms", "3s", "1h")}
 	}
-	return x.api().Do(ctx, "PUT", "/lag", in, nil)
+	return tr.api().Do(ctx, "PUT", "/lag", in, nil)
 }
 
-func addRule(ctx context.Context, x *traffic, d dice) error {
+func addRule(ctx context.Context, tr *traffic, d dice) error {
 	r := oneOf(
 		d,
 		rules.Rule{Effect: rules.StaleRead},
@@ -319,59 +319,59 @@ func addRule(ctx context.Context, x *traffic, d dice) error {
 	)
 	r.Count = 5
 	r.Probability = 0.5
-	_, err := x.api().AddRule(ctx, r)
+	_, err := tr.api().AddRule(ctx, r)
 	return err
 }
 
-func restartNode(ctx context.Context, x *traffic, d dice) error {
-	nodes, err := x.api().OnNodes(ctx, "kill", oneOf(d, x.regions...)+"/leader")
+func restartNode(ctx context.Context, tr *traffic, d dice) error {
+	nodes, err := tr.api().OnNodes(ctx, "kill", oneOf(d, tr.regions...)+"/leader")
 	if err != nil {
 		return err
 	}
 	if d.chance(0.3) {
-		_ = advanceClock(ctx, x, d) // fails while a Region is down, but takes effect when it returns
+		_ = advanceClock(ctx, tr, d) // fails while a Region is down, but takes effect when it returns
 	}
 	time.Sleep(oneOf(d, 0, 3*time.Second))
-	_, err = x.api().OnNodes(x.t.Context(), "start", nodes...)
+	_, err = tr.api().OnNodes(tr.t.Context(), "start", nodes...)
 	return err
 }
 
-func reset(ctx context.Context, x *traffic, d dice) error {
-	err := x.api().Reset(ctx)
-	x.createKey(d)
+func reset(ctx context.Context, tr *traffic, d dice) error {
+	err := tr.api().Reset(ctx)
+	tr.createKey(d)
 	return err
 }
 
 // bypass sends a request through the admin API.
-func bypass(ctx context.Context, x *traffic, d dice) (err error) {
-	g := x.client(d)
+func bypass(ctx context.Context, tr *traffic, d dice) (err error) {
+	g := tr.client(d)
 	g.Send = func(ctx context.Context, r requestgen.Request) (response requestgen.Response) {
-		err = x.Client().Call(ctx, r.Region, r.Account, r.Operation, r.Input, &response.Output)
+		err = tr.Client().Call(ctx, r.Region, r.Account, r.Operation, r.Input, &response.Output)
 		response.OK = err == nil
 		return response
 	}
-	x.step(ctx, d, g, oneOf(d, x.operations...))
+	tr.step(ctx, d, g, oneOf(d, tr.operations...))
 	return err
 }
 
-func forcePromote(ctx context.Context, x *traffic, d dice) error {
-	region := oneOf(d, x.regions...)
+func forcePromote(ctx context.Context, tr *traffic, d dice) error {
+	region := oneOf(d, tr.regions...)
 	if d.chance(0.2) {
-		_, err := x.FenceLost(ctx, region, operate.FenceOptions{Force: true, AcceptDataLoss: true})
+		_, err := tr.FenceLost(ctx, region, operate.FenceOptions{Force: true, AcceptDataLoss: true})
 		return err
 	}
-	k := x.key(d)
-	_, err := x.ForcePromote(ctx, client.KeyName{ID: k.ID, Account: k.Account}, region, true)
+	k := tr.key(d)
+	_, err := tr.ForcePromote(ctx, client.KeyName{ID: k.ID, Account: k.Account}, region, true)
 	return err
 }
 
-func restoreRegion(_ context.Context, x *traffic, d dice) error {
+func restoreRegion(_ context.Context, tr *traffic, d dice) error {
 	afterBackup := func() {
 		for range 10 {
-			x.request(d)
+			tr.request(d)
 		}
 	}
-	return x.restore(oneOf(d, x.regions...), oneOf(d, afterBackup, afterBackup, nil))
+	return tr.restore(oneOf(d, tr.regions...), oneOf(d, afterBackup, afterBackup, nil))
 }
 
 // restore backs a Region up, calls afterBackup, and rebuilds the Region from the backup. If afterBackup is

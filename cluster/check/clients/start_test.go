@@ -73,7 +73,7 @@ func lostWrites() []lostWrite {
 		x.write = input{"KeyId": x.key, "KeyMaterialId": s.ok(east, "ImportKeyMaterial", x.write)("KeyMaterialId")}
 		return x
 	}
-	rotate := func(s server, x subject) { s.ok(east, "RotateKeyOnDemand", x.write) }
+	rotate := func(s server, sub subject) { s.ok(east, "RotateKeyOnDemand", sub.write) }
 	return append(all, []lostWrite{
 		{operation: "ImportKeyMaterial", of: "new material", prepare: newMaterial},
 		{operation: "DeleteImportedKeyMaterial", of: "pending material", prepare: pendingMaterial},
@@ -124,7 +124,7 @@ func lostWrites() []lostWrite {
 				return x
 			},
 			// Only a node's response names the token's key, and this test's first attempt gets none.
-			first: func(s server, x subject) { s.ok(east, "DescribeKey", input{"KeyId": x.key}) },
+			first: func(s server, sub subject) { s.ok(east, "DescribeKey", input{"KeyId": sub.key}) },
 		},
 	}...)
 }
@@ -182,23 +182,23 @@ func TestStoredStateRevealsViolations(t *testing.T) {
 		use        func(server, subject)
 		edit       func(*history.History)
 	}{
-		"the first read is wrong": {"DisableKey", func(s server, x subject) {
-			s.ok(east, "DescribeKey", x.write)
+		"the first read is wrong": {"DisableKey", func(s server, sub subject) {
+			s.ok(east, "DescribeKey", sub.write)
 		}, editLast(func(e *history.Entry) { e.Response.State = "Disabled" })},
-		"an alias disappears": {"DeleteAlias", func(s server, x subject) {
-			s.ok(east, "DescribeKey", input{"KeyId": x.alias})
+		"an alias disappears": {"DeleteAlias", func(s server, sub subject) {
+			s.ok(east, "DescribeKey", input{"KeyId": sub.alias})
 		}, failLast(kmsapi.NotFoundException)},
 		"a list omits a key": {"DisableKey", func(s server, _ subject) {
 			s.ok(east, "ListKeys", input{})
 		}, editLast(func(e *history.Entry) { e.Response.Keys = nil })},
-		"a key is deleted early": {"CancelKeyDeletion", func(s server, x subject) {
+		"a key is deleted early": {"CancelKeyDeletion", func(s server, sub subject) {
 			s.advance(29 * day)
 			s.advance(3 * day)
-			s.want(kmsapi.NotFoundException, east, "DescribeKey", x.write)
+			s.want(kmsapi.NotFoundException, east, "DescribeKey", sub.write)
 		}, dropLastAdvance},
-		"a new deletion date is lost": {"CancelKeyDeletion", func(s server, x subject) {
-			s.ok(east, "CancelKeyDeletion", x.write)
-			s.ok(east, "ScheduleKeyDeletion", input{"KeyId": x.key, "PendingWindowInDays": 7})
+		"a new deletion date is lost": {"CancelKeyDeletion", func(s server, sub subject) {
+			s.ok(east, "CancelKeyDeletion", sub.write)
+			s.ok(east, "ScheduleKeyDeletion", input{"KeyId": sub.key, "PendingWindowInDays": 7})
 			kmstest.OK(s.t, s.sweep())
 		}, func(h *history.History) { h.Stored[1].Details.Deletion = h.Stored[0].Details.Deletion }},
 	} {
@@ -286,9 +286,9 @@ func TestVerdictNamesUnknownStartingState(t *testing.T) {
 		"the keys in eu-west-1: it has no leader": func(s server, _ subject) {
 			kmstest.OK(s.t, s.Kill(s.t.Context(), west+"/1"))
 		},
-		"replication or a rotation was in progress": func(s server, x subject) {
+		"replication or a rotation was in progress": func(s server, sub subject) {
 			kmstest.OK(s.t, s.AddFaults(s.t.Context(), fault.Rule{Kind: fault.Partition, A: east, B: west}))
-			s.ok(east, "EnableKeyRotation", x.write)
+			s.ok(east, "EnableKeyRotation", sub.write)
 		},
 	} {
 		withServer(t, func(s server) {

@@ -197,12 +197,12 @@ func (a *analysis) checkStoredImports(r *request) {
 	}
 }
 
-// validTo returns the expiry date that an import or a starting state gave a copy of material x, or 0.
-func (x *importedMaterial) validTo(d *deadline) int64 {
+// validTo returns the expiry date that an import or a starting state gave a copy of material im, or 0.
+func (im *importedMaterial) validTo(d *deadline) int64 {
 	if d.cause == nil {
 		return 0
 	}
-	stored, _ := d.cause.storedMaterial(x.id)
+	stored, _ := d.cause.storedMaterial(im.id)
 	return cmp.Or(d.cause.Request.ValidTo, stored.ValidTo)
 }
 

@@ -126,7 +126,7 @@ func (t *timeline[V]) find(w window[V], accepts func(V) bool, values []V) (found
 	}
 	for _, value := range values {
 		writes := t.writes[value]
-		i := countWhile(writes, func(c written[V]) bool { return c.latestEnd < from })
+		i := countWhile(writes, func(other written[V]) bool { return other.latestEnd < from })
 		if i == len(writes) || writes[i].start > w.end || !accepts(value) {
 			continue
 		}
@@ -138,9 +138,9 @@ func (t *timeline[V]) find(w window[V], accepts func(V) bool, values []V) (found
 	return found, ok
 }
 
-// mayHold returns an accepted value that the register may have had during v.
-func (t *timeline[V]) mayHold(v interval, accepts func(V) bool) (V, bool) {
-	c, ok := t.find(t.between(v.start, v.end), accepts, nil)
+// mayHold returns an accepted value that the register may have had during iv.
+func (t *timeline[V]) mayHold(iv interval, accepts func(V) bool) (V, bool) {
+	c, ok := t.find(t.between(iv.start, iv.end), accepts, nil)
 	return c.value, ok
 }
 
@@ -234,18 +234,18 @@ func (m *member) possibleBy(t int64) states {
 	return anyState &^ onlyIf(!handoffs, updating) &^ onlyIf(t < f.knownUntil, notYetCreated|scheduledEarlier)
 }
 
-// mayBe reports whether the key may be in one of the states s at some time in v.
-func (m *member) mayBe(s states, v interval) bool {
-	at := m.backgroundIn(v)
-	_, ok := m.object.stateTimeline().mayHold(v, func(held states) bool { return m.reach(held, at)&s != 0 })
+// mayBe reports whether the key may be in one of the states s at some time in iv.
+func (m *member) mayBe(s states, iv interval) bool {
+	at := m.backgroundIn(iv)
+	_, ok := m.object.stateTimeline().mayHold(iv, func(held states) bool { return m.reach(held, at)&s != 0 })
 	return ok
 }
 
-// onlyValue returns the value of the register during v, and false if it may have had several, apart
+// onlyValue returns the value of the register during iv, and false if it may have had several, apart
 // from being unset.
-func (o *object) onlyValue(v interval) (string, bool) {
+func (o *object) onlyValue(iv interval) (string, bool) {
 	t := o.valueTimeline()
-	w := t.between(v.start, v.end)
+	w := t.between(iv.start, iv.end)
 	first, ok := t.find(w, func(value string) bool { return value != unset }, nil)
 	if !ok || first.value == anyValue || first.value == someSet {
 		return "", false

@@ -75,15 +75,15 @@ var kinds = []requestgen.Kind{
 }
 
 // send sends a request through the gateway. It also reports whether an SDK would try again.
-func (x *traffic) send(ctx context.Context, r requestgen.Request, headers []string) (requestgen.Response, bool) {
+func (tr *traffic) send(ctx context.Context, r requestgen.Request, headers []string) (requestgen.Response, bool) {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
 	body, err := json.Marshal(r.Input)
-	kmstest.OK(x.t, err)
-	addr, key := x.File.Addr(x.File.Port), endpoint.DevelopmentKey(r.Account)
+	kmstest.OK(tr.t, err)
+	addr, key := tr.File.Addr(tr.File.Port), endpoint.DevelopmentKey(r.Account)
 	signed, err := client.NewSignedRequest(ctx, addr, r.Region, r.Operation, body, key, headers...)
-	kmstest.OK(x.t, err)
-	resp, err := x.HTTP.Do(signed)
+	kmstest.OK(tr.t, err)
+	resp, err := tr.HTTP.Do(signed)
 	if err != nil {
 		return requestgen.Response{}, true
 	}
@@ -95,29 +95,29 @@ func (x *traffic) send(ctx context.Context, r requestgen.Request, headers []stri
 		return requestgen.Response{Code: out.Text("__type")}, resp.StatusCode != 400
 	}
 	out.OK = true
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	x.tokens[r.Region] = resp.Header.Get("X-Meridian-Session")
+	tr.mu.Lock()
+	defer tr.mu.Unlock()
+	tr.tokens[r.Region] = resp.Header.Get("X-Meridian-Session")
 	return out, false
 }
 
 // client returns a generator whose requests have random consistency levels, and are retried as an SDK does.
-func (x *traffic) client(d dice) *requestgen.Generator {
+func (tr *traffic) client(d dice) *requestgen.Generator {
 	send := func(ctx context.Context, r requestgen.Request) requestgen.Response {
 		if r.Input["Marker"] != nil { // lets other clients change the list between its pages
 			time.Sleep(oneOf(d, 0, time.Millisecond))
 		}
-		level := oneOf(d, x.levels...)
+		level := oneOf(d, tr.levels...)
 		headers := []string{"Amz-Sdk-Invocation-Id", uuid.NewString(), "X-Meridian-Consistency", level}
-		if level == "session" || x.File.Consistency == "session" {
-			x.mu.Lock()
-			headers = append(headers, "X-Meridian-Session", x.tokens[r.Region])
-			x.mu.Unlock()
+		if level == "session" || tr.File.Consistency == "session" {
+			tr.mu.Lock()
+			headers = append(headers, "X-Meridian-Session", tr.tokens[r.Region])
+			tr.mu.Unlock()
 		}
-		response, retry := x.send(ctx, r, headers)
+		response, retry := tr.send(ctx, r, headers)
 		if retry && d.chance(0.7) {
 			time.Sleep(oneOf(d, 0, 100*time.Millisecond, 2*time.Second))
-			response, _ = x.send(ctx, r, append(headers, "Amz-Sdk-Request", "attempt=2; max=2"))
+			response, _ = tr.send(ctx, r, append(headers, "Amz-Sdk-Request", "attempt=2; max=2"))
 		}
 		return response
 	}
@@ -125,18 +125,22 @@ func (x *traffic) client(d dice) *requestgen.Generator {
 }
 
 // request sends a random request through the gateway.
-func (x *traffic) request(d dice) { x.step(x.t.Context(), d, x.client(d), oneOf(d, x.operations...)) }
+func (tr *traffic) request(d dice) {
+	tr.step(tr.t.Context(), d, tr.client(d), oneOf(d, tr.operations...))
+}
 
 // createKey creates a key, and usually gives it material and replicas.
-func (x *traffic) createKey(d dice) { x.step(x.t.Context(), d, x.client(d), "CreateKey", x.regions...) }
+func (tr *traffic) createKey(d dice) {
+	tr.step(tr.t.Context(), d, tr.client(d), "CreateKey", tr.regions...)
+}
 
 // step has g send an operation for one of the latest keys. CreateKey also replicates the key to some of replicas.
-func (x *traffic) step(ctx context.Context, d dice, g *requestgen.Generator, operation string, replicas ...string) {
-	k := x.key(d)
+func (tr *traffic) step(ctx context.Context, d dice, g *requestgen.Generator, operation string, replicas ...string) {
+	k := tr.key(d)
 	s := requestgen.Step{
 		Operation: operation,
 		Region:    k.Primary(),
-		Other:     oneOf(d, x.regions...),
+		Other:     oneOf(d, tr.regions...),
 		Alias:     fmt.Sprint("alias/", d.IntN(2)),
 		Text:      fmt.Sprint(d.IntN(100)),
 		Plaintext: fmt.Append(nil, d.Int()),
@@ -144,7 +148,7 @@ func (x *traffic) step(ctx context.Context, d dice, g *requestgen.Generator, ope
 		Seed:      d.Uint64(),
 	}
 	if s.Region == "" || d.chance(0.5) {
-		s.Region = oneOf(d, x.regions...)
+		s.Region = oneOf(d, tr.regions...)
 	}
 	if operation != "CreateKey" {
 		g.Do(ctx, k, s)
@@ -155,18 +159,18 @@ func (x *traffic) step(ctx context.Context, d dice, g *requestgen.Generator, ope
 		spec.Account = oneOf(d, accounts[:]...)
 	}
 	if created := g.Create(ctx, spec, s, replicas...); created != nil {
-		x.mu.Lock()
-		defer x.mu.Unlock()
-		x.keys = append(x.keys, created)
+		tr.mu.Lock()
+		defer tr.mu.Unlock()
+		tr.keys = append(tr.keys, created)
 	}
 }
 
 // key returns one of the latest keys.
-func (x *traffic) key(d dice) *requestgen.Key {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	if len(x.keys) == 0 {
+func (tr *traffic) key(d dice) *requestgen.Key {
+	tr.mu.Lock()
+	defer tr.mu.Unlock()
+	if len(tr.keys) == 0 {
 		return &requestgen.Key{ID: "mrk-00000000000000000000000000000000", Spec: requestgen.Spec{Account: accounts[0]}}
 	}
-	return oneOf(d, x.keys[max(0, len(x.keys)-3):]...)
+	return oneOf(d, tr.keys[max(0, len(tr.keys)-3):]...)
 }

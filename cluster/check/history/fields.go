@@ -325,43 +325,43 @@ func (f fields) rotation() *Rotation {
 	}
 }
 
-// setLists copies the items of a list response into a.
-func (a *Response) setLists(f fields) {
-	f.each("Keys", func(key fields) { a.Keys = append(a.Keys, key.text("KeyId")) })
-	f.each("Grants", func(g fields) { a.Grants = append(a.Grants, g.text("GrantId")) })
-	slices.Sort(a.Grants)
+// setLists copies the items of a list response into resp.
+func (resp *Response) setLists(f fields) {
+	f.each("Keys", func(key fields) { resp.Keys = append(resp.Keys, key.text("KeyId")) })
+	f.each("Grants", func(item fields) { resp.Grants = append(resp.Grants, item.text("GrantId")) })
+	slices.Sort(resp.Grants)
 	f.each("Aliases", func(alias fields) {
 		if target := alias.text("TargetKeyId"); target != "" {
-			if a.Aliases == nil {
-				a.Aliases = map[string]string{}
+			if resp.Aliases == nil {
+				resp.Aliases = map[string]string{}
 			}
-			a.Aliases[alias.text("AliasName")] = target
+			resp.Aliases[alias.text("AliasName")] = target
 		}
 	})
-	f.each("Rotations", func(r fields) {
-		if r["RotationDate"] != nil {
-			a.Rotations = append(a.Rotations, r.text("KeyMaterialId"))
+	f.each("Rotations", func(item fields) {
+		if item["RotationDate"] != nil {
+			resp.Rotations = append(resp.Rotations, item.text("KeyMaterialId"))
 		}
 	})
 }
 
-// setMetadata copies the relevant fields of a KMS KeyMetadata object into a.
-func (a *Response) setMetadata(m fields) {
-	a.Key = m.text("KeyId")
-	a.Owner = accountOf(m.text("Arn"))
-	a.State = m.text("KeyState")
-	a.Description = m.text("Description")
-	a.Origin = omitIfEqual(m.text("Origin"), "AWS_KMS")
-	a.Spec = omitIfEqual(m.text("KeySpec"), "SYMMETRIC_DEFAULT")
-	a.Usage = omitIfEqual(m.text("KeyUsage"), "ENCRYPT_DECRYPT")
-	a.Material = m.text("CurrentKeyMaterialId")
-	a.MultiRegion = m.flag("MultiRegion")
-	regions := m.object("MultiRegionConfiguration")
+// setMetadata copies the relevant fields of a KMS KeyMetadata object into resp.
+func (resp *Response) setMetadata(f fields) {
+	resp.Key = f.text("KeyId")
+	resp.Owner = accountOf(f.text("Arn"))
+	resp.State = f.text("KeyState")
+	resp.Description = f.text("Description")
+	resp.Origin = omitIfEqual(f.text("Origin"), "AWS_KMS")
+	resp.Spec = omitIfEqual(f.text("KeySpec"), "SYMMETRIC_DEFAULT")
+	resp.Usage = omitIfEqual(f.text("KeyUsage"), "ENCRYPT_DECRYPT")
+	resp.Material = f.text("CurrentKeyMaterialId")
+	resp.MultiRegion = f.flag("MultiRegion")
+	regions := f.object("MultiRegionConfiguration")
 	if regions == nil {
 		return
 	}
-	a.Primary = regions.object("PrimaryKey").text("Region")
+	resp.Primary = regions.object("PrimaryKey").text("Region")
 	set := map[string]bool{}
-	regions.each("ReplicaKeys", func(r fields) { set[r.text("Region")] = true })
-	a.Replicas = slices.Sorted(maps.Keys(set))
+	regions.each("ReplicaKeys", func(f fields) { set[f.text("Region")] = true })
+	resp.Replicas = slices.Sorted(maps.Keys(set))
 }

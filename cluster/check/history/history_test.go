@@ -35,11 +35,11 @@ func TestRecordedCalls(t *testing.T) {
 		t.Fatal(err)
 	}
 	var sessions, levels []string
-	client := newTestClient(t, r, Client{Name: "c1", Region: "us-east-1", Level: "session"}, func(w http.ResponseWriter, q *http.Request) {
-		sessions, levels = append(sessions, q.Header.Get("X-Meridian-Session")), append(levels, q.Header.Get("X-Meridian-Consistency"))
+	client := newTestClient(t, r, Client{Name: "c1", Region: "us-east-1", Level: "session"}, func(w http.ResponseWriter, req *http.Request) {
+		sessions, levels = append(sessions, req.Header.Get("X-Meridian-Session")), append(levels, req.Header.Get("X-Meridian-Consistency"))
 		w.Header().Set("X-Meridian-Node", "us-east-1/2")
 		w.Header().Set("X-Meridian-Session", "us-east-1.1.41")
-		switch q.Header.Get("X-Amz-Target") {
+		switch req.Header.Get("X-Amz-Target") {
 		case "TrentService.Encrypt":
 			_, _ = w.Write([]byte(`{"CiphertextBlob":"c2VjcmV0LWNpcGhlcg==","KeyId":"arn:aws:kms:us-east-1:000000000000:key/k1"}`))
 		case "TrentService.DescribeKey":
@@ -146,8 +146,8 @@ func TestTokenOnlyAtSessionLevel(t *testing.T) {
 			t.Fatal(err)
 		}
 		var sent []string
-		client := newTestClient(t, r, Client{Name: "c", Region: "us-east-1", Level: level}, func(w http.ResponseWriter, q *http.Request) {
-			sent = append(sent, q.Header.Get("X-Meridian-Session"))
+		client := newTestClient(t, r, Client{Name: "c", Region: "us-east-1", Level: level}, func(w http.ResponseWriter, req *http.Request) {
+			sent = append(sent, req.Header.Get("X-Meridian-Session"))
 			w.Header().Set("X-Meridian-Session", "us-east-1.1.41")
 			_, _ = w.Write([]byte(`{"KeyMetadata":{"KeyId":"k"}}`))
 		})

@@ -39,43 +39,43 @@ func NewFaultMarker(log *faultlog.Log, rec *history.Recorder) *FaultMarker {
 	return &FaultMarker{log: log, rec: rec, marked: map[uint64]progress{}}
 }
 
-// Backdate makes w also mark the faults between t and the start of the recording. Call it before Write.
-func (w *FaultMarker) Backdate(t time.Time) {
-	w.start = min(0, w.rec.Time(t))
-	w.checked = w.start
+// Backdate makes f also mark the faults between t and the start of the recording. Call it before Write.
+func (f *FaultMarker) Backdate(t time.Time) {
+	f.start = min(0, f.rec.Time(t))
+	f.checked = f.start
 }
 
 // Write copies news from the cluster's log of injected faults to a recording of requests, which consistency
 // checkers read. It adds a mark (an annotation) for each fault that has begun or ended since the last call. If
 // part of the fault log is missing, it marks a gap, in which anything may have happened.
-func (w *FaultMarker) Write() {
-	lastCheck := w.checked // times are relative to the start of the recording
-	w.checked = w.rec.Now()
-	h, err := w.log.Read()
+func (f *FaultMarker) Write() {
+	lastCheck := f.checked // times are relative to the start of the recording
+	f.checked = f.rec.Now()
+	h, err := f.log.Read()
 	if err != nil {
-		w.markGap(fmt.Sprintf("the history of faults cannot be read: %v", err), lastCheck, w.rec.Now())
+		f.markGap(fmt.Sprintf("the history of faults cannot be read: %v", err), lastCheck, f.rec.Now())
 		return
 	}
 	// The log may lack entries that ended up to CompleteAfter. That matters if it is later than the last read.
-	if !h.CompleteAfter.IsZero() && w.rec.Time(h.CompleteAfter) > lastCheck {
-		w.markGap("the history of faults is incomplete", lastCheck, w.rec.Time(h.CompleteAfter))
+	if !h.CompleteAfter.IsZero() && f.rec.Time(h.CompleteAfter) > lastCheck {
+		f.markGap("the history of faults is incomplete", lastCheck, f.rec.Time(h.CompleteAfter))
 	}
 	for i := range h.Entries {
 		e := &h.Entries[i]
-		endedBeforeRecording := !e.Active() && w.rec.Time(e.End) < w.start
+		endedBeforeRecording := !e.Active() && f.rec.Time(e.End) < f.start
 		hasLastingEffects := outlasts(e.Kind) // such as a restore from backup or the forced promotion of a replica
 		if endedBeforeRecording && !hasLastingEffects {
 			continue
 		}
-		if w.marked[e.Seq] == unmarked {
-			w.rec.AddMark(w.beginning(e))
-			w.marked[e.Seq] = beginMarked
+		if f.marked[e.Seq] == unmarked {
+			f.rec.AddMark(f.beginning(e))
+			f.marked[e.Seq] = beginMarked
 		}
-		if w.marked[e.Seq] == beginMarked && !e.Active() {
+		if f.marked[e.Seq] == beginMarked && !e.Active() {
 			// Mark the end a little late, because the recording's clock may run slightly ahead of the fault log's.
-			at := max(w.start, w.rec.Time(e.End)+slack)
-			w.rec.AddMark(history.Mark{Text: "ended: " + e.Text, At: at, Ends: e.Seq, Failed: e.Error != ""})
-			w.marked[e.Seq] = endMarked
+			at := max(f.start, f.rec.Time(e.End)+slack)
+			f.rec.AddMark(history.Mark{Text: "ended: " + e.Text, At: at, Ends: e.Seq, Failed: e.Error != ""})
+			f.marked[e.Seq] = endMarked
 		}
 	}
 }
@@ -90,14 +90,14 @@ func outlasts(kind fault.Kind) bool {
 	return false
 }
 
-func (w *FaultMarker) markGap(text string, from, until int64) {
-	w.rec.AddMark(history.Mark{Text: text, Kind: history.KindBypass, At: from, Until: until})
+func (f *FaultMarker) markGap(text string, from, until int64) {
+	f.rec.AddMark(history.Mark{Text: text, Kind: history.KindBypass, At: from, Until: until})
 }
 
-func (w *FaultMarker) beginning(e *faultlog.Entry) history.Mark {
+func (f *FaultMarker) beginning(e *faultlog.Entry) history.Mark {
 	m := history.Mark{
 		Text:    "begun: " + e.Text,
-		At:      max(w.start, w.rec.Time(e.Begin)),
+		At:      max(f.start, f.rec.Time(e.Begin)),
 		Kind:    string(e.Kind),
 		ID:      e.Seq,
 		Key:     e.Key,

@@ -80,13 +80,13 @@ func newBaseline(dir string) (b *Baseline, err error) {
 }
 
 // startNode starts one Raft node with its log at path.
-func (f *Baseline) startNode(path string, id raft.ServerID, t raft.Transport, members raft.Configuration) error {
+func (b *Baseline) startNode(path string, id raft.ServerID, t raft.Transport, members raft.Configuration) error {
 	options := &bbolt.Options{NoFreelistSync: true, FreelistType: bbolt.FreelistMapType}
 	log, err := raftboltdb.New(raftboltdb.Options{Path: path, BoltOptions: options})
 	if err != nil {
 		return err
 	}
-	f.stores = append(f.stores, log)
+	b.stores = append(b.stores, log)
 	c := raft.DefaultConfig()
 	c.LocalID = id
 	c.Logger = hclog.NewNullLogger()
@@ -98,15 +98,15 @@ func (f *Baseline) startNode(path string, id raft.ServerID, t raft.Transport, me
 	if err != nil {
 		return err
 	}
-	f.nodes = append(f.nodes, node)
+	b.nodes = append(b.nodes, node)
 	return nil
 }
 
 // leader waits for a Raft leader. An RSA signing benchmark can starve the nodes of CPU for long
 // enough to trigger an election.
-func (f *Baseline) leader() (*raft.Raft, error) {
+func (b *Baseline) leader() (*raft.Raft, error) {
 	for began := time.Now(); time.Since(began) < baselineTimeout; time.Sleep(baselineTimeout / 1000) {
-		for _, n := range f.nodes {
+		for _, n := range b.nodes {
 			if n.State() == raft.Leader {
 				return n, nil
 			}
@@ -116,21 +116,21 @@ func (f *Baseline) leader() (*raft.Raft, error) {
 }
 
 // Close shuts down the Raft nodes and closes their transports and logs.
-func (f *Baseline) Close() (err error) {
-	for _, n := range f.nodes {
+func (b *Baseline) Close() (err error) {
+	for _, n := range b.nodes {
 		err = errors.Join(err, n.Shutdown().Error())
 	}
-	for _, s := range f.stores {
+	for _, s := range b.stores {
 		err = errors.Join(err, s.Close())
 	}
 	return err
 }
 
 // ServeHTTP implements http.Handler.
-func (f *Baseline) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+func (b *Baseline) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, 1<<20))
 	if err == nil {
-		body, err = f.execute(r.Header.Get("X-Amz-Target"), body)
+		body, err = b.execute(r.Header.Get("X-Amz-Target"), body)
 	}
 	if err != nil {
 		http.Error(w, err.Error(), http.StatusInternalServerError)
@@ -140,10 +140,10 @@ func (f *Baseline) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 }
 
 // execute does the work that no server can avoid for an operation, and returns the response body.
-func (f *Baseline) execute(operation string, body []byte) (response []byte, err error) {
+func (b *Baseline) execute(operation string, body []byte) (response []byte, err error) {
 	switch operation {
 	case target + "CreateKey", target + "CreateAlias", target + "UpdateAlias":
-		leader, err := f.leader()
+		leader, err := b.leader()
 		if err != nil {
 			return nil, err
 		}
@@ -152,9 +152,9 @@ func (f *Baseline) execute(operation string, body []byte) (response []byte, err 
 	case target + "Sign":
 		digest := sha256.Sum256(body)
 		if bytes.Contains(body, []byte(ecdsaSHA256)) {
-			_, err = ecdsa.SignASN1(rand.Reader, f.ecdsa, digest[:])
+			_, err = ecdsa.SignASN1(rand.Reader, b.ecdsa, digest[:])
 		} else {
-			_, err = rsa.SignPSS(rand.Reader, f.rsa, crypto.SHA256, digest[:], nil)
+			_, err = rsa.SignPSS(rand.Reader, b.rsa, crypto.SHA256, digest[:], nil)
 		}
 	}
 	return body, err

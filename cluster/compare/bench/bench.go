@@ -143,6 +143,6 @@ func compareScores(kind string, scores []Score) Result {
 		scores[i].Speed = SpreadOf(speed)
 		scores[i].Tail = SpreadOf(tail)
 	}
-	first := SpreadOf(each(scores[0].Rounds, func(t Round) float64 { return t.PerSecond }))
+	first := SpreadOf(each(scores[0].Rounds, func(r Round) float64 { return r.PerSecond }))
 	return Result{Operation: kind, Scores: scores, Noisy: first.Min < noiseThreshold*first.Max}
 }

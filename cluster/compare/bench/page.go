@@ -98,7 +98,7 @@ func ratioTable(results []Result) report.Table {
 	return t
 }
 
-func serverCPU(t Round) time.Duration { return t.CPU }
+func serverCPU(r Round) time.Duration { return r.CPU }
 
 func (r *Result) measurementTable() report.Table {
 	t := report.Table{
@@ -140,7 +140,7 @@ func (r *Result) latencyPlot() report.Plot {
 		series := report.Series{Name: s.Server}
 		for n, point := range s.Rounds[0].Curve {
 			if point.Fraction <= highest { // the table has the maximum
-				took := s.median(func(t Round) time.Duration { return t.Curve[n].Latency })
+				took := s.median(func(round Round) time.Duration { return round.Curve[n].Latency })
 				series.Points = append(series.Points, report.Point{X: x(point.Fraction), Y: took.Seconds() * 1000})
 			}
 		}

@@ -34,10 +34,10 @@ func (r *Result) Table() string {
 }
 
 // Figures of a round, for Score.median.
-func p50Latency(t Round) time.Duration { return t.P50 }
-func p99Latency(t Round) time.Duration { return t.P99 }
-func maxLatency(t Round) time.Duration { return t.Max }
-func clientCPU(t Round) time.Duration  { return t.ClientCPU }
+func p50Latency(r Round) time.Duration { return r.P50 }
+func p99Latency(r Round) time.Duration { return r.P99 }
+func maxLatency(r Round) time.Duration { return r.Max }
+func clientCPU(r Round) time.Duration  { return r.ClientCPU }
 
 // noiseWarning returns a warning if the result is too noisy to compare throughput and latency, and
 // otherwise "".
@@ -45,7 +45,7 @@ func (r *Result) noiseWarning() string {
 	if !r.Noisy {
 		return ""
 	}
-	first := SpreadOf(each(r.Scores[0].Rounds, func(t Round) float64 { return t.PerSecond }))
+	first := SpreadOf(each(r.Scores[0].Rounds, func(round Round) float64 { return round.PerSecond }))
 	return fmt.Sprintf("noisy, no verdict: %s varied from %.0f to %.0f calls/s. Only CPU time is reliable; "+
 		"rerun on an idle machine.\n",
 		r.Scores[0].Server, first.Min, first.Max)
@@ -53,7 +53,7 @@ func (r *Result) noiseWarning() string {
 
 // PerSecond returns the server's median throughput across rounds, in requests per second.
 func (s *Score) PerSecond() float64 {
-	return SpreadOf(each(s.Rounds, func(t Round) float64 { return t.PerSecond })).Median
+	return SpreadOf(each(s.Rounds, func(r Round) float64 { return r.PerSecond })).Median
 }
 
 // String formats the spread as "median (min-max)".
@@ -69,7 +69,7 @@ func each(rounds []Round, of func(Round) float64) (all []float64) {
 // median returns the median of a duration across rounds, rounded to whole microseconds and at most
 // four significant digits.
 func (s *Score) median(of func(Round) time.Duration) time.Duration {
-	d := time.Duration(SpreadOf(each(s.Rounds, func(t Round) float64 { return float64(of(t)) })).Median)
+	d := time.Duration(SpreadOf(each(s.Rounds, func(r Round) float64 { return float64(of(r)) })).Median)
 	unit := time.Microsecond
 	for d/unit >= 10_000 {
 		unit *= 10

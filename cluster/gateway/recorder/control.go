@@ -156,9 +156,9 @@ func Await(ctx context.Context, c *client.Client) (Status, error) {
 	if err != nil || cfg.File == "" {
 		return Status{}, err
 	}
-	now, err := await(ctx, c, func(r Status) bool { return r.Error != "" || strings.HasPrefix(r.File, cfg.File) })
+	now, err := await(ctx, c, func(s Status) bool { return s.Error != "" || strings.HasPrefix(s.File, cfg.File) })
 	if err == nil && now.Starting {
-		now, err = await(ctx, c, func(r Status) bool { return !r.Starting })
+		now, err = await(ctx, c, func(s Status) bool { return !s.Starting })
 	}
 	if err == nil && now.Error != "" {
 		err = errors.Join(fmt.Errorf("the gateway cannot record: %s", now.Error), os.Remove(c.Dir.RecordFile()))
@@ -217,7 +217,7 @@ func Converge(ctx context.Context, c *client.Client) error {
 // awaitSweep polls the gateway until the sweep identified by since is done. The timeout of await applies to each
 // poll, so the sweep may take any time as long as the gateway keeps reporting it.
 func awaitSweep(ctx context.Context, c *client.Client, since time.Time) (Sweep, error) {
-	hasSweep := func(r Status) bool { return r.Sweep.Since.Equal(since) }
+	hasSweep := func(s Status) bool { return s.Sweep.Since.Equal(since) }
 	for {
 		status, err := await(ctx, c, hasSweep)
 		if err != nil || status.Sweep.Done {
@@ -272,11 +272,11 @@ func Stop(ctx context.Context, c *client.Client) (Status, error) {
 		return last, err
 	}
 	// The timeout of await applies to each poll, because reading the Regions' logs takes time in proportion to them.
-	stopsOrEnds := func(r Status) bool {
-		if r.File != "" {
-			last = r
+	stopsOrEnds := func(s Status) bool {
+		if s.File != "" {
+			last = s
 		}
-		return r.File == "" || r.Ending
+		return s.File == "" || s.Ending
 	}
 	now, err := await(ctx, c, stopsOrEnds)
 	for err == nil && now.Ending {

@@ -101,22 +101,22 @@ func New(cluster string, nodes *client.Client) *Recorder {
 
 // Begin registers an in-flight KMS request for the history, the recording of requests that consistency checkers
 // read. It returns the value to pass to End. It does so even while recording is off, because a recording may
-// start before the response. x is the parsed form of req.
-func (r *Recorder) Begin(req *http.Request, x *rules.Request, arrived time.Time, readOnly bool) *Pending {
+// start before the response. request is the parsed form of req.
+func (r *Recorder) Begin(req *http.Request, request *rules.Request, arrived time.Time, readOnly bool) *Pending {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	name := r.assignClientName(req)
 	pending := &Pending{
 		arrived:    arrived,
-		invocation: x.InvocationID,
+		invocation: request.InvocationID,
 		call: history.Exchange{
 			Client:        name,
-			Region:        x.Region,
-			Operation:     x.Operation,
+			Region:        request.Region,
+			Operation:     request.Operation,
 			RequestHeader: req.Header,
-			RequestBody:   x.Body,
-			AccessKey:     x.AccessKey,
-			Retry:         x.Retry,
+			RequestBody:   request.Body,
+			AccessKey:     request.AccessKey,
+			Retry:         request.Retry,
 		},
 	}
 	if r.rec != nil { // a recording is active, and has its own clock
@@ -124,10 +124,10 @@ func (r *Recorder) Begin(req *http.Request, x *rules.Request, arrived time.Time,
 		pending.call.Start = r.rec.Now()
 	}
 	if !readOnly {
-		pending.writeID = x.RequestID
+		pending.writeID = request.RequestID
 		if r.monitor != nil {
 			// The monitor searches the Regions' logs for writes that bypassed the gateway. This one does not.
-			r.monitor.expect(x.RequestID)
+			r.monitor.expect(request.RequestID)
 		}
 	}
 	r.inflight[pending] = struct{}{}

@@ -16,8 +16,8 @@ type advised struct {
 	parts []string
 }
 
-func (e *advised) Unwrap() error         { return e.error }
-func (e *advised) AdviceParts() []string { return e.parts }
+func (a *advised) Unwrap() error         { return a.error }
+func (a *advised) AdviceParts() []string { return a.parts }
 
 // Append adds the next step to err's message. It must begin with its own punctuation.
 func Append(err error, nextStep string) error {
@@ -72,5 +72,5 @@ type reworded struct {
 	text  string
 }
 
-func (e reworded) Error() string { return e.text }
-func (e reworded) Unwrap() error { return e.cause }
+func (r reworded) Error() string { return r.text }
+func (r reworded) Unwrap() error { return r.cause }

@@ -101,8 +101,8 @@ func rememberKeyring(f layout.BackupsFile, region, dir string) {
 
 // AddOrigin records the backup that a Region was restored from. It does not count as the Region's
 // newest backup, so the schedule backs up the restored cluster at once.
-func (c Catalog) AddOrigin(b Info, keyring string) error {
-	file, err := absolute(b.File)
+func (c Catalog) AddOrigin(info Info, keyring string) error {
+	file, err := absolute(info.File)
 	if err != nil {
 		return err
 	}
@@ -114,8 +114,8 @@ func (c Catalog) AddOrigin(b Info, keyring string) error {
 		origin.Time = at.Format(time.RFC3339)
 	}
 	return c.update(func(f layout.BackupsFile) {
-		f.Earlier[b.Region] = append(f.Earlier[b.Region], origin)
-		rememberKeyring(f, b.Region, keyring)
+		f.Earlier[info.Region] = append(f.Earlier[info.Region], origin)
+		rememberKeyring(f, info.Region, keyring)
 	})
 }
 
@@ -188,8 +188,8 @@ func (c Catalog) NewestUsable(ctx context.Context, cluster *layout.Cluster, regi
 // isAmbiguous reports whether the schedule's place has several histories that a Region could be recovered from. newest
 // is the best of its backups there. The result is cached until a file is added or removed.
 func isAmbiguous(rings *Rings, cluster *layout.Cluster, newest Info, known []layout.Backup) bool {
-	belongs := func(b Info) error {
-		if !BelongsTo(b, cluster) {
+	belongs := func(info Info) error {
+		if !BelongsTo(info, cluster) {
 			return errOtherHistory
 		}
 		return nil
@@ -292,13 +292,13 @@ func inspectCached(ctx context.Context, file string) (Info, error) {
 // destination of scheduled backups. It also returns the directories with copies of the Region's key
 // ring, which is needed to decrypt them.
 func knownBackups(
-	ctx context.Context, f layout.BackupsFile, s *layout.Backups, region string,
+	ctx context.Context, f layout.BackupsFile, b *layout.Backups, region string,
 ) (backups []layout.Backup, ringDirs []string) {
 	backups = slices.Concat([]layout.Backup{f.Newest[region]}, f.Earlier[region])
-	if s != nil {
-		ringDir := (&Manager{Name: region, Schedule: s}).scheduledRingDir()
+	if b != nil {
+		ringDir := (&Manager{Name: region, Schedule: b}).scheduledRingDir()
 		ringDirs = append(ringDirs, ringDir)
-		entries, _ := list(ctx, s.To) // if the place is unreachable, the recorded backups remain
+		entries, _ := list(ctx, b.To) // if the place is unreachable, the recorded backups remain
 		for _, e := range entries {
 			inCatalog := slices.ContainsFunc(backups, func(b layout.Backup) bool { return b.File == e.path })
 			if e.region == region && !e.failed && !inCatalog {
@@ -319,19 +319,19 @@ func knownBackups(
 	return backups, ringDirs
 }
 
-// decrypts reports whether rings contains a key ring that decrypts backup b. A ring from the same
+// decrypts reports whether rings contains a key ring that decrypts backup info. A ring from the same
 // life as the backup always does, so it needs no trial restore.
-func (c Catalog) decrypts(rings *Rings, b Info) bool {
+func (c Catalog) decrypts(rings *Rings, info Info) bool {
 	// A key ring may need a secret or a permission that this process lacks. Its manifest must then do.
-	fits := func(m manifest) bool { return m.Life == 0 || m.Life == max(b.Life, 1) || b.Sealed() }
-	if slices.ContainsFunc(rings.unopenedFor(b), fits) {
+	fits := func(m manifest) bool { return m.Life == 0 || m.Life == max(info.Life, 1) || info.Sealed() }
+	if slices.ContainsFunc(rings.unopenedFor(info), fits) {
 		return true
 	}
-	candidates, err := rings.candidates(b)
+	candidates, err := rings.candidates(info)
 	if err != nil {
 		return false
 	}
-	if candidates[0].Life == max(b.Life, 1) {
+	if candidates[0].Life == max(info.Life, 1) {
 		return true
 	}
 	var variant strings.Builder
@@ -340,9 +340,9 @@ func (c Catalog) decrypts(rings *Rings, b Info) bool {
 		variant.WriteString(" " + s.ring.DestroyedDigest())
 	}
 	wrongRing := func(err error) bool { return errors.Is(err, rebirth.ErrWrongRing) }
-	_, err = fileChecks.do(rings.ctx, b.File, variant.String(), wrongRing, func() (Info, error) {
-		_, err := rings.trial(string(c.Dir), b)
-		return b, err
+	_, err = fileChecks.do(rings.ctx, info.File, variant.String(), wrongRing, func() (Info, error) {
+		_, err := rings.trial(string(c.Dir), info)
+		return info, err
 	})
 	return err == nil || inconclusive(err)
 }

@@ -155,7 +155,7 @@ func (c *testCluster) save() {
 func (c *testCluster) advance(d time.Duration) {
 	c.clock += d
 	if d >= day { // as `meridian clock advance` does
-		editCluster(c.t, c.Manager, func(f *layout.Cluster) { f.ClockOffsetSeconds = int64(c.clock / time.Second) })
+		editCluster(c.t, c.Manager, func(cluster *layout.Cluster) { cluster.ClockOffsetSeconds = int64(c.clock / time.Second) })
 	}
 	c.kms.RunDue(c.t.Context())
 	if !c.unconfirmed {
@@ -282,9 +282,9 @@ func (c *testCluster) restore(id, file, place string) *testCluster {
 	next := stoppedCluster(t, id)
 	next.clock = c.clock
 	next.Schedule = new(*c.Schedule)
-	editCluster(t, next.Manager, func(f *layout.Cluster) {
-		f.RestoredFrom = append([]string{c.fake.clusterID}, clusterOf(t, c.Manager).RestoredFrom...)
-		f.Regions[0].NewLife(r.Life)
+	editCluster(t, next.Manager, func(cluster *layout.Cluster) {
+		cluster.RestoredFrom = append([]string{c.fake.clusterID}, clusterOf(t, c.Manager).RestoredFrom...)
+		cluster.Regions[0].NewLife(r.Life)
 	})
 	must(t, Catalog{next.Dir}.AddOrigin(Info{File: file, Region: east}, r.Keyring))
 	next.start(readFile(t, snapshot), r.Ring)
@@ -311,8 +311,8 @@ func (c *testCluster) recoverEmpty() {
 func (c *testCluster) rebuild(r Restored, snapshot string) {
 	t := c.t
 	must(t, os.RemoveAll(c.nodeDir()))
-	editCluster(t, c.Manager, func(f *layout.Cluster) {
-		next := &f.Regions[0]
+	editCluster(t, c.Manager, func(cluster *layout.Cluster) {
+		next := &cluster.Regions[0]
 		next.SigningKey = r.Ring.Public().Signing
 		next.NewLife(r.Life)
 	})

@@ -233,29 +233,29 @@ func (m *Manager) noteSave(o owner, dir string) {
 	}
 }
 
-// verify runs the trial restore of b, with the saved key ring if it can read one, and reports what b depends on.
-func (m *Manager) verify(ctx context.Context, b *Info, c *cover) error {
+// verify runs the trial restore of info, with the saved key ring if it can read one, and reports what info depends on.
+func (m *Manager) verify(ctx context.Context, info *Info, c *cover) error {
 	ring := c.live
 	switch {
 	case c.saved != nil:
-		ring, b.Keyring = c.saved, c.dir
-	case b.Sealed():
-		b.Keyring = c.lastDir
+		ring, info.Keyring = c.saved, c.dir
+	case info.Sealed():
+		info.Keyring = c.lastDir
 		var err error
-		if ring, err = m.reportSealed(ctx, *b, c); err != nil {
+		if ring, err = m.reportSealed(ctx, *info, c); err != nil {
 			return err
 		}
 	case c.owner.exported():
-		m.Logf("%s restores only with the key ring that `meridian keyring %s` has exported", b.File, m.Name)
+		m.Logf("%s restores only with the key ring that `meridian keyring %s` has exported", info.File, m.Name)
 	case c.reliesOnEarlierRing():
 		m.Logf("warning: the key ring of %s cannot be read, so %s depends on the one that was saved earlier in %s",
-			m.Name, b.File, c.lastDir)
+			m.Name, info.File, c.lastDir)
 		if err := c.owner.markReliedOn(c.lastDir); err != nil {
 			m.Logf("warning: keep a copy of %s, because that key ring may be replaced: %v", c.lastDir, err)
 		}
 	default:
 		m.Logf("warning: %s cannot be restored without the key ring of %s, which was not saved. Back up with "+
-			"--keyring DIRECTORY", b.File, m.Name)
+			"--keyring DIRECTORY", info.File, m.Name)
 		if err := m.updateRecord(c.owner, func(r *record) { r.Needed = new(c.owner.ringVersion()) }); err != nil {
 			m.Logf("warning: `meridian status` may not report that: %v", err)
 		}
@@ -263,7 +263,7 @@ func (m *Manager) verify(ctx context.Context, b *Info, c *cover) error {
 	if ring == nil {
 		return unverifiedError{c.liveErr}
 	}
-	return m.trial(ctx, *b, ring)
+	return m.trial(ctx, *info, ring)
 }
 
 // markReliedOn keeps the Region's key rings in dir from being replaced or expiring, because a backup needs one of them
@@ -284,14 +284,14 @@ func (o owner) markReliedOn(dir string) error {
 }
 
 // reportSealed warns of a sealed backup, and returns the key ring that it carries.
-func (m *Manager) reportSealed(ctx context.Context, b Info, c *cover) (*keyring.Ring, error) {
+func (m *Manager) reportSealed(ctx context.Context, info Info, c *cover) (*keyring.Ring, error) {
 	m.Logf("warning: %s is sealed, because the key ring of %s was not saved in %s, which is offline or lacks this "+
-		"cluster's current one. Back up with --keyring DIRECTORY to end that", b.File, m.Name, c.dir)
-	saved, err := NewRings(ctx, []string{c.lastDir}).candidates(b)
+		"cluster's current one. Back up with --keyring DIRECTORY to end that", info.File, m.Name, c.dir)
+	saved, err := NewRings(ctx, []string{c.lastDir}).candidates(info)
 	if err == nil {
 		return saved[0].ring, nil
 	}
 	m.Logf("warning: %s cannot be restored without a key ring of %s that was saved earlier, "+
-		"and none that fits can be read in %s now", b.File, m.Name, c.lastDir)
-	return c.live.OpenLeaves([]byte(b.sealedKeys))
+		"and none that fits can be read in %s now", info.File, m.Name, c.lastDir)
+	return c.live.OpenLeaves([]byte(info.sealedKeys))
 }

@@ -44,20 +44,20 @@ type Info struct {
 }
 
 // Sealed reports whether the backup carries its own wrapping keys.
-func (b Info) Sealed() bool { return b.sealedKeys != "" }
+func (info Info) Sealed() bool { return info.sealedKeys != "" }
 
 // decryptsWith reports whether ring decrypts the wrapping keys in a sealed backup.
-func (b Info) decryptsWith(ring *keyring.Ring) bool {
-	_, err := ring.OpenLeaves([]byte(b.sealedKeys))
+func (info Info) decryptsWith(ring *keyring.Ring) bool {
+	_, err := ring.OpenLeaves([]byte(info.sealedKeys))
 	return err == nil
 }
 
 // Written returns when the backup was made, by the system clock. It reports false if that is unknown.
-func (b Info) Written() (time.Time, bool) {
-	if b.origin.Time != 0 {
-		return time.Unix(b.origin.Time, 0).UTC(), true
+func (info Info) Written() (time.Time, bool) {
+	if info.origin.Time != 0 {
+		return time.Unix(info.origin.Time, 0).UTC(), true
 	}
-	_, at, ok := parseName(filepath.Base(b.File))
+	_, at, ok := parseName(filepath.Base(info.File))
 	return at, ok
 }
 
@@ -192,8 +192,8 @@ func recordTime(row []byte) int64 {
 
 type byteCounter int64
 
-func (n *byteCounter) Write(b []byte) (int, error) {
-	*n += byteCounter(len(b))
+func (c *byteCounter) Write(b []byte) (int, error) {
+	*c += byteCounter(len(b))
 	return len(b), nil
 }
 

@@ -64,8 +64,8 @@ func TestSelect(t *testing.T) {
 		"west": emptyState(t, "cluster", west), "other": emptyState(t, "other", east),
 		"rejected": emptyState(t, "rejected", east), "ringless": emptyState(t, "ringless", east),
 	}
-	accept := func(b Info) error {
-		if b.ClusterID == "rejected" {
+	accept := func(info Info) error {
+		if info.ClusterID == "rejected" {
 			return errors.New("not accepted")
 		}
 		return nil

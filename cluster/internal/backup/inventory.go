@@ -40,8 +40,8 @@ type inventory struct {
 
 // has reports whether the state stores m. Two accounts that import the same bytes under one key ID can have the same
 // material ID in two histories, so the key must match too, if it is known.
-func (v *inventory) has(m material) bool {
-	stored, ok := v.materials[m.id]
+func (inv *inventory) has(m material) bool {
+	stored, ok := inv.materials[m.id]
 	return ok && (m.key == keyengine.Ref{} || m.key == stored.key)
 }
 
@@ -56,17 +56,19 @@ const chainPrefixBytes = 8
 func chainPrefix(chain []byte) string { return hex.EncodeToString(chain[:chainPrefixBytes]) }
 
 // head returns the position of the last log record.
-func (b Info) head() position { return position{Seq: b.Seq, Chain: b.Chain[:2*chainPrefixBytes]} }
+func (info Info) head() position {
+	return position{Seq: info.Seq, Chain: info.Chain[:2*chainPrefixBytes]}
+}
 
 // retains reports whether p is one of the log records that were not archived.
-func (v *inventory) retains(p position) bool {
-	i := p.Seq - v.archived.Seq - 1
-	return i < uint64(len(v.chains)) && p.Chain == chainPrefix(v.chains[i][:])
+func (inv *inventory) retains(p position) bool {
+	i := p.Seq - inv.archived.Seq - 1
+	return i < uint64(len(inv.chains)) && p.Chain == chainPrefix(inv.chains[i][:])
 }
 
 // mayContain is like retains, but also accepts a position that was archived, or that a release did not record.
-func (v *inventory) mayContain(p position) bool {
-	return p.Seq <= v.archived.Seq || (p.Chain == "" && p.Seq <= v.info.Seq) || v.retains(p)
+func (inv *inventory) mayContain(p position) bool {
+	return p.Seq <= inv.archived.Seq || (p.Chain == "" && p.Seq <= inv.info.Seq) || inv.retains(p)
 }
 
 func readInventory(snapshot io.Reader) (*inventory, error) {
@@ -97,7 +99,7 @@ func loadInventory(ctx context.Context, file string) (state *inventory, err erro
 }
 
 // add reads one row. It notes in owners what the row of a key or a custom key store says about key material.
-func (v *inventory) add(key, value []byte, owners map[materialID]material) error {
+func (inv *inventory) add(key, value []byte, owners map[materialID]material) error {
 	id, secret := bytes.CutPrefix(key, []byte("m/"))
 	switch {
 	case secret && len(id) == len(materialID{}):
@@ -106,15 +108,15 @@ func (v *inventory) add(key, value []byte, owners map[materialID]material) error
 			return fmt.Errorf("key material %x: %w", id, err)
 		}
 		m := material{id: materialID(id), leaf: row.Leaf, checksum: crc32.ChecksumIEEE(row.Wrapped)}
-		v.materials[m.id] = m
+		inv.materials[m.id] = m
 	case string(key) == keyengine.RowLeaf && len(value) == 8:
-		v.nextLeaf = binary.BigEndian.Uint64(value)
+		inv.nextLeaf = binary.BigEndian.Uint64(value)
 	case bytes.HasPrefix(key, []byte("e/")):
 		var stored statedb.Stored
 		if err := canonical.UnmarshalTrusted(value, &stored); err != nil {
 			return err
 		}
-		v.chains = append(v.chains, [chainPrefixBytes]byte(stored.Chain[:]))
+		inv.chains = append(inv.chains, [chainPrefixBytes]byte(stored.Chain[:]))
 	case keyengine.IsStoreRow(key):
 		var store keyengine.CustomStore
 		if err := canonical.UnmarshalTrusted(value, &store); err != nil {
@@ -140,8 +142,8 @@ func isPendingDeletion(member *family.MemberState) bool {
 	return member.State == family.PendingDeletion || member.State == family.PendingReplicaDeletion
 }
 
-func (v *inventory) usedLeaves() (leaves []uint64) {
-	for _, m := range v.materials {
+func (inv *inventory) usedLeaves() (leaves []uint64) {
+	for _, m := range inv.materials {
 		leaves = append(leaves, m.leaf)
 	}
 	return leaves

@@ -122,7 +122,7 @@ func (h *holdings) decryptedBy(r openedRing) []material {
 
 // sealedFor returns the sealed backups that need ring, or another one from before the Region's was replaced.
 func (h *holdings) sealedFor(ring *keyring.Ring) []*inventory {
-	return slices.DeleteFunc(slices.Clone(h.sealed), func(v *inventory) bool { return !v.info.decryptsWith(ring) })
+	return slices.DeleteFunc(slices.Clone(h.sealed), func(inv *inventory) bool { return !inv.info.decryptsWith(ring) })
 }
 
 // survivors returns the key material that can still be restored after a prune, which deletes files
@@ -171,16 +171,16 @@ func (p *PrunePlan) survivors(ctx context.Context) (*inventory, error) {
 		"run `meridian backup --keyring DIRECTORY` first", p.m.Name, firstFailure)
 }
 
-// recovered returns the key material that a trial restore of b recovers.
-func (p *PrunePlan) recovered(ctx context.Context, rings *Rings, b Info) (*inventory, error) {
+// recovered returns the key material that a trial restore of info recovers.
+func (p *PrunePlan) recovered(ctx context.Context, rings *Rings, info Info) (*inventory, error) {
 	if len(rings.places) == 0 {
 		return nil, errors.New("it has not saved its key ring")
 	}
-	restored, err := rings.trial(string(p.m.Dir), b)
+	restored, err := rings.trial(string(p.m.Dir), info)
 	if err != nil {
 		return nil, err
 	}
-	state, err := readBackup(ctx, b.File)
+	state, err := readBackup(ctx, info.File)
 	if err != nil {
 		return nil, err
 	}

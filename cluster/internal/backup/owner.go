@@ -54,13 +54,13 @@ func (o owner) related(clusterID string) bool {
 
 // expires reports whether the schedule deletes a backup once it is old. That includes the backups of adopted
 // predecessors, and of those with the same place.
-func (o owner) expires(b origin) bool {
+func (o owner) expires(origin origin) bool {
 	continues := func(p predecessor) bool {
 		samePlace := !p.copied() && p.To == o.To
-		return p.ID == b.Owner && (p.adopted() || samePlace)
+		return p.ID == origin.Owner && (p.adopted() || samePlace)
 	}
-	own := b.Owner == o.ID || slices.ContainsFunc(o.Predecessors, continues)
-	return b.Scheduled && b.ClusterID == o.cluster.ID && own
+	own := origin.Owner == o.ID || slices.ContainsFunc(o.Predecessors, continues)
+	return origin.Scheduled && origin.ClusterID == o.cluster.ID && own
 }
 
 // inheritedBackup reports whether a backup expires only through a prune.

@@ -17,7 +17,7 @@ const right, wrong = "the right passphrase", "a wrong passphrase"
 func (c *testCluster) typePassphrase(text string) {
 	nodetest.CheapPassphrases(c.t)
 	c.t.Setenv(rootlock.PassphraseVariable, text)
-	editCluster(c.t, c.Manager, func(f *layout.Cluster) { f.RootKey = passphraseProvider })
+	editCluster(c.t, c.Manager, func(cluster *layout.Cluster) { cluster.RootKey = passphraseProvider })
 	var err error
 	c.fake.lock, err = rootlock.New(c.t.Context(), passphraseProvider, rootlock.SecretsFromEnv())
 	must(c.t, err)

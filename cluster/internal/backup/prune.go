@@ -227,20 +227,20 @@ func (p *PrunePlan) planReplace(dir string, r openedRing, expired bool) {
 	})
 }
 
-// expired reports whether no backup needs the key ring s any more. neighbors are the rings in its directory.
+// expired reports whether no backup needs the key ring r any more. neighbors are the rings in its directory.
 // Missing backup files are not enough: the storage may only be unmounted.
-func (p *PrunePlan) expired(s openedRing, neighbors []savedRing) bool {
-	if !s.isDue(p.m.Schedule, p.cutoff) || len(p.known.sealedFor(s.ring)) > 0 {
+func (p *PrunePlan) expired(r openedRing, neighbors []savedRing) bool {
+	if !r.isDue(p.m.Schedule, p.cutoff) || len(p.known.sealedFor(r.ring)) > 0 {
 		return false
 	}
 	mayNeedRing := func(b storedBackup) bool {
 		tookOver := func(next savedRing) bool {
-			sameRegion := next.ClusterID == s.ClusterID && next.Region == s.Region
-			savedInBetween := !next.First.Before(s.Last) && !next.First.After(b.time)
-			return sameRegion && savedInBetween && next.path != s.path
+			sameRegion := next.ClusterID == r.ClusterID && next.Region == r.Region
+			savedInBetween := !next.First.Before(r.Last) && !next.First.After(b.time)
+			return sameRegion && savedInBetween && next.path != r.path
 		}
 		hasLaterRing := b.Scheduled && slices.ContainsFunc(neighbors, tookOver)
-		sameCluster := b.ClusterID == s.ClusterID || b.unreadable
+		sameCluster := b.ClusterID == r.ClusterID || b.unreadable
 		return sameCluster && !b.failed && !b.Manual && !hasLaterRing // a manual backup pins its own ring
 	}
 	return !slices.ContainsFunc(p.backups, mayNeedRing)

@@ -41,17 +41,17 @@ func HasAllMaterial(ctx context.Context, file, snapshot string) bool {
 	return true
 }
 
-// extends reports whether the backup in file has the whole log of backup b, and more. A file that is damaged or
+// extends reports whether the backup in file has the whole log of backup info, and more. A file that is damaged or
 // gone does not. It reads more than the header only if that leaves the question open.
-func extends(ctx context.Context, file string, b Info) (bool, error) {
+func extends(ctx context.Context, file string, info Info) (bool, error) {
 	header, err := readHeader(ctx, file)
 	if err == nil {
-		if !mayExtend(header, b) {
+		if !mayExtend(header, info) {
 			return false, nil
 		}
 		permanent := func(err error) bool { return errors.Is(err, errOtherHistory) || unusable(err) }
-		_, err = fileChecks.do(ctx, file, "extends "+b.Chain+b.File, permanent, func() (Info, error) {
-			return Info{}, requireHistory(ctx, file, b)
+		_, err = fileChecks.do(ctx, file, "extends "+info.Chain+info.File, permanent, func() (Info, error) {
+			return Info{}, requireHistory(ctx, file, info)
 		})
 	}
 	if errors.Is(err, errOtherHistory) || unusable(err) {
@@ -73,21 +73,21 @@ func mayShareLog(a, b Info) bool {
 	return a.ClusterID == b.ClusterID && a.Region == b.Region && !replacedRing
 }
 
-func (b Info) hasOrigin() bool { return b.origin != statedb.Origin{} }
+func (info Info) hasOrigin() bool { return info.origin != statedb.Origin{} }
 
-// requireHistory returns errOtherHistory unless the log in file passes through the last record of b, with the same
+// requireHistory returns errOtherHistory unless the log in file passes through the last record of info, with the same
 // key material. The hash chain does not cover that, and with a fixed clock and fixed IDs, a reset can repeat a log.
-func requireHistory(ctx context.Context, file string, b Info) error {
+func requireHistory(ctx context.Context, file string, info Info) error {
 	longer, err := loadInventory(ctx, file)
 	if err != nil {
 		return err
 	}
-	if !longer.hasLastRecordOf(b) {
+	if !longer.hasLastRecordOf(info) {
 		return errOtherHistory
 	}
-	shorter, err := loadInventory(ctx, b.File)
+	shorter, err := loadInventory(ctx, info.File)
 	if err != nil {
-		return fmt.Errorf("read %s: %s", b.File, err.Error()) // not wrapped, or file would count as unusable
+		return fmt.Errorf("read %s: %s", info.File, err.Error()) // not wrapped, or file would count as unusable
 	}
 	for id, m := range shorter.materials {
 		other, held := longer.materials[id]
@@ -98,16 +98,16 @@ func requireHistory(ctx context.Context, file string, b Info) error {
 	return nil
 }
 
-// hasLastRecordOf reports whether the last record of b, which must not be longer, is in this state's log.
+// hasLastRecordOf reports whether the last record of info, which must not be longer, is in this state's log.
 //
 // The hash chain proves that, unless the record was archived. The archive may be lost together with the nodes, so
-// the logs then count as one unless b follows a later recovery or a reset, or ends after the archived records do.
-func (v *inventory) hasLastRecordOf(b Info) bool {
+// the logs then count as one unless info follows a later recovery or a reset, or ends after the archived records do.
+func (inv *inventory) hasLastRecordOf(info Info) bool {
 	switch {
-	case b.Seq == 0:
+	case info.Seq == 0:
 		return true
-	case b.Seq > v.archived.Seq:
-		return v.retains(b.head())
+	case info.Seq > inv.archived.Seq:
+		return inv.retains(info.head())
 	}
-	return b.Life <= v.info.Life && b.firstAt == v.info.firstAt && b.lastAt <= v.info.retainedAt
+	return info.Life <= inv.info.Life && info.firstAt == inv.info.firstAt && info.lastAt <= inv.info.retainedAt
 }

@@ -25,7 +25,7 @@ func (c *testCluster) reset() { c.resetAt(time.Now()) }
 func (c *testCluster) resetAt(at time.Time) {
 	c.clock = time.Until(at)
 	c.fake.replaceRing(c.t, east)
-	editCluster(c.t, c.Manager, func(f *layout.Cluster) { f.Regions[0].SigningKey = c.fake.ring.Public().Signing })
+	editCluster(c.t, c.Manager, func(cluster *layout.Cluster) { cluster.Regions[0].SigningKey = c.fake.ring.Public().Signing })
 	c.start(emptyState(c.t, c.fake.clusterID, east), c.fake.ring)
 }
 

@@ -21,20 +21,20 @@ type Restored struct {
 }
 
 // Find returns an error unless a key ring of the backup's cluster and Region can be opened.
-func (r *Rings) Find(b Info) error {
-	_, err := r.candidates(b)
+func (r *Rings) Find(info Info) error {
+	_, err := r.candidates(info)
 	return err
 }
 
-// Restore replays backup b into a new snapshot file at the path to. That needs the key ring that wrapped the
+// Restore replays backup info into a new snapshot file at the path to. That needs the key ring that wrapped the
 // backup's key material. Several of the saved rings may fit, because every recovery of a Region creates a new
 // one. Restore tries each on a temporary file, and keeps the result in which the most material was unwrapped.
 //
 // A ring that merely lacks a wrapping key loses that material. One that has a different key in its place
 // is wrong. If all rings are wrong, Restore falls back to a partial restore with the nearest match,
 // provided that r.Partial allows it.
-func (r *Rings) Restore(b Info, to string, o statedb.RewriteOptions) (best Restored, err error) {
-	candidates, err := r.candidates(b)
+func (r *Rings) Restore(info Info, to string, o statedb.RewriteOptions) (best Restored, err error) {
+	candidates, err := r.candidates(info)
 	if err != nil {
 		return best, err
 	}
@@ -44,7 +44,7 @@ func (r *Rings) Restore(b Info, to string, o statedb.RewriteOptions) (best Resto
 	)
 	temp := to + ".candidate"
 	for _, candidate := range candidates {
-		restored, err := r.replay(b, temp, candidate, o)
+		restored, err := r.replay(info, temp, candidate, o)
 		if errors.Is(err, rebirth.ErrWrongRing) {
 			firstWrong := nearest.err == nil
 			if firstWrong || restored.Unwrapped > nearest.begun.Unwrapped {
@@ -53,7 +53,7 @@ func (r *Rings) Restore(b Info, to string, o statedb.RewriteOptions) (best Resto
 			continue
 		}
 		if err != nil {
-			return best, fmt.Errorf("%s: %w", b.File, err)
+			return best, fmt.Errorf("%s: %w", info.File, err)
 		}
 		firstFit := bestSource.ring == nil
 		if firstFit || restored.Unwrapped > best.Unwrapped {
@@ -63,21 +63,21 @@ func (r *Rings) Restore(b Info, to string, o statedb.RewriteOptions) (best Resto
 			err = os.Remove(temp)
 		}
 		if err != nil {
-			return best, fmt.Errorf("%s: %w", b.File, err)
+			return best, fmt.Errorf("%s: %w", info.File, err)
 		}
 		if len(best.Lost) == 0 {
 			break
 		}
 	}
 	if bestSource.ring == nil { // every ring was wrong
-		best, err = r.restorePartially(b, to, nearest, o)
+		best, err = r.restorePartially(info, to, nearest, o)
 		if err != nil {
-			return best, fmt.Errorf("%s: %w", b.File, err)
+			return best, fmt.Errorf("%s: %w", info.File, err)
 		}
 	}
-	if len(best.Lost) > 0 && len(r.unopenedFor(b)) > 0 && !r.Partial {
+	if len(best.Lost) > 0 && len(r.unopenedFor(info)) > 0 && !r.Partial {
 		return best, fmt.Errorf("%s: one key ring cannot be opened: %w. Remove the cause, or add --partial to restore "+
-			"everything but the key material of:%s", b.File, r.failure[b.Region], ListKeys(best.Survey.LostKeys))
+			"everything but the key material of:%s", info.File, r.failure[info.Region], ListKeys(best.Survey.LostKeys))
 	}
 	return best, nil
 }
@@ -89,37 +89,37 @@ type wrongRing struct {
 	err    error
 }
 
-// restorePartially restores b without the key material that m cannot decrypt, if r.Partial allows it.
-func (r *Rings) restorePartially(b Info, to string, m wrongRing, o statedb.RewriteOptions) (Restored, error) {
-	if len(r.unopenedFor(b)) > 0 {
-		m.err = fmt.Errorf("one key ring cannot be opened (%w), and with the others: %w", r.failure[b.Region], m.err)
+// restorePartially restores info without the key material that w cannot decrypt, if r.Partial allows it.
+func (r *Rings) restorePartially(info Info, to string, w wrongRing, o statedb.RewriteOptions) (Restored, error) {
+	if len(r.unopenedFor(info)) > 0 {
+		w.err = fmt.Errorf("one key ring cannot be opened (%w), and with the others: %w", r.failure[info.Region], w.err)
 	}
-	if m.begun.Unwrapped == 0 {
-		return Restored{}, m.err
+	if w.begun.Unwrapped == 0 {
+		return Restored{}, w.err
 	}
 	if !r.Partial {
-		keys := KeyARNs(b.Region, slices.Collect(maps.Values(m.begun.WrongLeaves)))
+		keys := KeyARNs(info.Region, slices.Collect(maps.Values(w.begun.WrongLeaves)))
 		return Restored{}, fmt.Errorf("%w. If that ring is lost, add --partial to restore everything but the key "+
 			"material of:%s",
-			m.err, ListKeys(keys))
+			w.err, ListKeys(keys))
 	}
 	o.HasLeaf = func(leaf uint64) bool {
-		_, wrong := m.begun.WrongLeaves[leaf]
+		_, wrong := w.begun.WrongLeaves[leaf]
 		return !wrong
 	}
-	return r.replay(b, to, m.source, o)
+	return r.replay(info, to, w.source, o)
 }
 
-// replay restores b with one key ring.
-func (r *Rings) replay(b Info, to string, s source, o statedb.RewriteOptions) (Restored, error) {
+// replay restores info with one key ring.
+func (r *Rings) replay(info Info, to string, s source, o statedb.RewriteOptions) (Restored, error) {
 	restored := Restored{Keyring: s.place}
-	o.Inspect = func(state rows.Reader) { restored.Survey = SurveyState(state, b.Region) }
-	err := withFile(r.ctx, b.File, func(in io.Reader) (err error) {
+	o.Inspect = func(state rows.Reader) { restored.Survey = SurveyState(state, info.Region) }
+	err := withFile(r.ctx, info.File, func(in io.Reader) (err error) {
 		restored.Prepared, err = rebirth.Prepare(in, to, s.ring, o, s.cluster)
 		return err
 	})
 	return restored, err
 }
 
-// Try runs a trial restore of b.
-func (r *Rings) Try(b Info) (Restored, error) { return r.trial(os.TempDir(), b) }
+// Try runs a trial restore of info.
+func (r *Rings) Try(info Info) (Restored, error) { return r.trial(os.TempDir(), info) }

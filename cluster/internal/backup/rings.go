@@ -140,12 +140,12 @@ func (r *Rings) Current(c *layout.Cluster, region string) *keyring.Ring {
 	return mergeGenerations(current)[0].ring
 }
 
-// unopenedFor describes the key rings that may decrypt b, but are locked or not accessible.
-func (r *Rings) unopenedFor(b Info) (found []manifest) {
-	r.load(b.Region)
-	for _, m := range r.unopened[b.Region] {
-		mayBeOfRegion := m.Region == "" || m.Region == b.Region
-		mayBeOfCluster := m.ClusterID == "" || m.ClusterID == b.ClusterID || b.Sealed()
+// unopenedFor describes the key rings that may decrypt info, but are locked or not accessible.
+func (r *Rings) unopenedFor(info Info) (found []manifest) {
+	r.load(info.Region)
+	for _, m := range r.unopened[info.Region] {
+		mayBeOfRegion := m.Region == "" || m.Region == info.Region
+		mayBeOfCluster := m.ClusterID == "" || m.ClusterID == info.ClusterID || info.Sealed()
 		if mayBeOfRegion && mayBeOfCluster {
 			found = append(found, m)
 		}
@@ -204,21 +204,21 @@ func ringDirs(place, region string) []string {
 // backup's. Rings from the backup's life or earlier come first, because later rings may have destroyed the wrapping
 // keys of KMS keys that exist only in the backup. Copies of the same ring are merged into one. It is an error if there
 // is none.
-func (r *Rings) candidates(b Info) (found []source, err error) {
-	loaded := r.load(b.Region)
-	if b.Sealed() {
-		return r.unseal(b, loaded)
+func (r *Rings) candidates(info Info) (found []source, err error) {
+	loaded := r.load(info.Region)
+	if info.Sealed() {
+		return r.unseal(info, loaded)
 	}
 	for _, s := range loaded {
-		if s.Region == b.Region && s.ClusterID == b.ClusterID {
+		if s.Region == info.Region && s.ClusterID == info.ClusterID {
 			found = append(found, s)
 		}
 	}
 	if len(found) == 0 {
-		return nil, r.noRingError(b, loaded)
+		return nil, r.noRingError(info, loaded)
 	}
 	// For a backup of life 3, the order is 3, 2, 1, 4, 5 and so on.
-	life := max(b.Life, 1) // 0 also means the first life
+	life := max(info.Life, 1) // 0 also means the first life
 	rank := func(s source) uint64 {
 		if s.Life <= life {
 			return life - s.Life
@@ -231,27 +231,28 @@ func (r *Rings) candidates(b Info) (found []source, err error) {
 
 // unseal returns the key ring that a sealed backup carries. Any ring of the Region's lineage decrypts that one,
 // even a ring of a cluster that was restored from it.
-func (r *Rings) unseal(b Info, loaded []source) ([]source, error) {
+func (r *Rings) unseal(info Info, loaded []source) ([]source, error) {
 	for _, s := range loaded {
-		ring, err := s.ring.OpenLeaves([]byte(b.sealedKeys))
+		ring, err := s.ring.OpenLeaves([]byte(info.sealedKeys))
 		if err == nil {
-			return []source{{manifest: manifest{Life: max(b.Life, 1)}, place: s.place, ring: ring}}, nil
+			return []source{{manifest: manifest{Life: max(info.Life, 1)}, place: s.place, ring: ring}}, nil
 		}
 	}
-	if slices.ContainsFunc(loaded, func(s source) bool { return s.Region == b.Region && s.ClusterID == b.ClusterID }) {
+	sameRegion := func(s source) bool { return s.Region == info.Region && s.ClusterID == info.ClusterID }
+	if slices.ContainsFunc(loaded, sameRegion) {
 		return nil, fmt.Errorf("%w: `recover-region --empty` or a reset has replaced the key ring of %s between "+
-			"this backup and the ones that were given: %s", rebirth.ErrWrongRing, b.Region, keyringAdvice)
+			"this backup and the ones that were given: %s", rebirth.ErrWrongRing, info.Region, keyringAdvice)
 	}
-	return nil, r.noRingError(b, loaded)
+	return nil, r.noRingError(info, loaded)
 }
 
 const keyringAdvice = "with --keyring, name a directory with keystore and root.key, or a file from `meridian keyring`"
 
-// noRingError explains why there is no key ring for backup b. others are the rings that were found instead.
-func (r *Rings) noRingError(b Info, others []source) error {
-	failure := r.failure[b.Region]
+// noRingError explains why there is no key ring for backup info. others are the rings that were found instead.
+func (r *Rings) noRingError(info Info, others []source) error {
+	failure := r.failure[info.Region]
 	if failure != nil && !isMissing(failure) {
-		return fmt.Errorf("cannot open the key ring of %s: %w", b.Region, failure)
+		return fmt.Errorf("cannot open the key ring of %s: %w", info.Region, failure)
 	}
 	reason := errors.New("no --keyring was given")
 	if len(others) > 0 {
@@ -259,7 +260,7 @@ func (r *Rings) noRingError(b Info, others []source) error {
 		reason = fmt.Errorf("%s is the key ring of %s of cluster %s", s.place, s.Region, s.ClusterID)
 	}
 	return fmt.Errorf("the key ring of %s of cluster %s is needed, and a backup does not hold it: %s: %w",
-		b.Region, b.ClusterID, keyringAdvice, cmp.Or(failure, reason))
+		info.Region, info.ClusterID, keyringAdvice, cmp.Or(failure, reason))
 }
 
 // mergeGenerations merges the copies of each key ring generation. Each lacks the keys that were deleted before it was
@@ -317,14 +318,14 @@ func (s source) savedAfter(other source) bool {
 // covers reports whether at least one backup was taken from cluster c, and every backup belongs to
 // one of c's Regions.
 func covers(c *layout.Cluster, backups []Info) bool {
-	return slices.ContainsFunc(backups, func(b Info) bool { return b.ClusterID == c.ID }) &&
-		!slices.ContainsFunc(backups, func(b Info) bool { return !BelongsTo(b, c) })
+	return slices.ContainsFunc(backups, func(info Info) bool { return info.ClusterID == c.ID }) &&
+		!slices.ContainsFunc(backups, func(info Info) bool { return !BelongsTo(info, c) })
 }
 
-// BelongsTo reports whether b is a backup of a Region of c, or of a cluster that c was restored from.
-func BelongsTo(b Info, c *layout.Cluster) bool {
-	_, ok := c.Region(b.Region)
-	return ok && (b.ClusterID == c.ID || slices.Contains(c.RestoredFrom, b.ClusterID))
+// BelongsTo reports whether info is a backup of a Region of c, or of a cluster that c was restored from.
+func BelongsTo(info Info, c *layout.Cluster) bool {
+	_, ok := c.Region(info.Region)
+	return ok && (info.ClusterID == c.ID || slices.Contains(c.RestoredFrom, info.ClusterID))
 }
 
 // sumOfLives grows with every recovery, so it orders the versions of a cluster.json.

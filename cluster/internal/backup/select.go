@@ -225,26 +225,26 @@ func sameWriter(a, b Info) bool {
 	return a.ClusterID == b.ClusterID && (!a.hasOrigin() || !b.hasOrigin() || a.origin.Writer == b.origin.Writer)
 }
 
-func (h *history) noteWriter(b Info) {
-	if b.hasOrigin() {
-		h.writer = b
+func (h *history) noteWriter(info Info) {
+	if info.hasOrigin() {
+		h.writer = info
 	}
 }
 
-// includes reports whether the backup with the header b is the head's state, or an earlier one, from the same writer.
-func (h *history) includes(ctx context.Context, b Info) (included bool, err error) {
-	if !mayShareLog(h.Info, b) || !sameWriter(h.writer, b) || b.Seq > h.Seq {
+// includes reports whether the backup with that header is the head's state, or an earlier one, from the same writer.
+func (h *history) includes(ctx context.Context, info Info) (included bool, err error) {
+	if !mayShareLog(h.Info, info) || !sameWriter(h.writer, info) || info.Seq > h.Seq {
 		return false, nil
 	}
 	if err := h.load(ctx); err != nil {
-		return false, fmt.Errorf("read %s: %s", h.File, err.Error()) // not wrapped, or b would count as unusable
+		return false, fmt.Errorf("read %s: %s", h.File, err.Error()) // not wrapped, or info would count as unusable
 	}
-	if b.Seq <= h.state.archived.Seq && b.firstAt == 0 { // the header does not tell
-		if b, err = Inspect(ctx, b.File); err != nil {
+	if info.Seq <= h.state.archived.Seq && info.firstAt == 0 { // the header does not tell
+		if info, err = Inspect(ctx, info.File); err != nil {
 			return false, err
 		}
 	}
-	return h.state.hasLastRecordOf(b), nil
+	return h.state.hasLastRecordOf(info), nil
 }
 
 func (h *history) load(ctx context.Context) error {

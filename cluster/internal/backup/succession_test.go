@@ -19,13 +19,13 @@ func (c *testCluster) schedule(to, rings string) {
 	if to != "" {
 		c.Schedule = &layout.Backups{To: to, Keyring: rings, Keep: time.Hour.Milliseconds()}
 	}
-	editCluster(c.t, c.Manager, func(f *layout.Cluster) { f.Backups = c.Schedule })
+	editCluster(c.t, c.Manager, func(cluster *layout.Cluster) { cluster.Backups = c.Schedule })
 }
 
 // scheduledCluster returns a cluster whose schedule is in cluster.json from the start.
 func scheduledCluster(t *testing.T, keys ...string) *testCluster {
 	c := newCluster(t, "cluster", keys...)
-	editCluster(t, c.Manager, func(f *layout.Cluster) { f.Backups = c.Schedule })
+	editCluster(t, c.Manager, func(cluster *layout.Cluster) { cluster.Backups = c.Schedule })
 	return c
 }
 

@@ -34,14 +34,14 @@ var freeSpace = func(dir string) (bytes int64, ok bool) {
 	return int64(stat.Bavail) * int64(stat.Bsize), true
 }
 
-// runTrial runs a trial restore of backup b, whose result is thrown away. It calls restore with the path of a
+// runTrial runs a trial restore of backup info, whose result is thrown away. It calls restore with the path of a
 // scratch file under dir, and with options that end the restore when space or time runs out. The trial shares
 // its disk with the live nodes, so it must leave a reserve free for them.
 func runTrial(
-	ctx context.Context, dir string, b Info, restore func(context.Context, string, statedb.RewriteOptions) error,
+	ctx context.Context, dir string, info Info, restore func(context.Context, string, statedb.RewriteOptions) error,
 ) (err error) {
-	reserve := minReserve + b.Bytes       // for the nodes' logs, and their next snapshot
-	scratchBytes := trialCopies * b.Bytes // a restore takes several times the size of the backup
+	reserve := minReserve + info.Bytes       // for the nodes' logs, and their next snapshot
+	scratchBytes := trialCopies * info.Bytes // a restore takes several times the size of the backup
 	needed := reserve + scratchBytes
 	neededMiB := needed>>20 + 1 // rounded up
 	requireFree := func(bytes int64) error {
@@ -62,7 +62,7 @@ func runTrial(
 	ctx, cancel := context.WithTimeout(ctx, SnapshotTimeout)
 	defer cancel()
 	return restore(ctx, filepath.Join(temp, "state"), statedb.RewriteOptions{
-		Domain: rebirth.Domain(b.Region),
+		Domain: rebirth.Domain(info.Region),
 		Check:  func() error { return errors.Join(ctx.Err(), requireFree(reserve)) },
 	})
 }
@@ -80,15 +80,15 @@ func inconclusive(err error) bool {
 
 // trial restores the stored file into a scratch directory. The event log must replay to the state,
 // and ring must decrypt the key material.
-func (m *Manager) trial(ctx context.Context, b Info, ring *keyring.Ring) error {
+func (m *Manager) trial(ctx context.Context, info Info, ring *keyring.Ring) error {
 	if err := m.step("trial restore"); err != nil {
 		return err
 	}
-	return runTrial(ctx, string(m.Dir), b, func(ctx context.Context, to string, o statedb.RewriteOptions) error {
-		return withFile(ctx, b.File, func(in io.Reader) error {
+	return runTrial(ctx, string(m.Dir), info, func(ctx context.Context, to string, o statedb.RewriteOptions) error {
+		return withFile(ctx, info.File, func(in io.Reader) error {
 			begun, err := rebirth.Prepare(in, to, ring, o, nil)
 			if err == nil && len(begun.Lost) > 0 {
-				m.Logf("%s: %d key materials were deleted during the backup", b.File, len(begun.Lost))
+				m.Logf("%s: %d key materials were deleted during the backup", info.File, len(begun.Lost))
 			}
 			return err
 		})
@@ -96,11 +96,11 @@ func (m *Manager) trial(ctx context.Context, b Info, ring *keyring.Ring) error {
 }
 
 // trial restores a backup with the key rings into a scratch directory under dir.
-func (r *Rings) trial(dir string, b Info) (restored Restored, err error) {
-	err = runTrial(r.ctx, dir, b, func(ctx context.Context, to string, o statedb.RewriteOptions) error {
+func (r *Rings) trial(dir string, info Info) (restored Restored, err error) {
+	err = runTrial(r.ctx, dir, info, func(ctx context.Context, to string, o statedb.RewriteOptions) error {
 		limited := *r
 		limited.ctx = ctx
-		restored, err = limited.Restore(b, to, o)
+		restored, err = limited.Restore(info, to, o)
 		return err
 	})
 	return restored, err

@@ -223,12 +223,12 @@ func (m *streamMerger) waiting() bool {
 	return false
 }
 
-// drain shows every buffered event that wait mode p allows. Mode timeline.WaitNone applies to the
+// drain shows every buffered event that wait mode w allows. Mode timeline.WaitNone applies to the
 // first event only: it is shown even if the event that caused it has not arrived, while later
 // events again wait for their causes.
-func (m *streamMerger) drain(p timeline.WaitMode) (shown bool, err error) {
+func (m *streamMerger) drain(w timeline.WaitMode) (shown bool, err error) {
 	for {
-		e, ok := m.merger.Next(p)
+		e, ok := m.merger.Next(w)
 		if !ok && m.throttledByIdleRegions() {
 			e, ok = m.merger.Next(timeline.WaitCauses)
 		}
@@ -242,8 +242,8 @@ func (m *streamMerger) drain(p timeline.WaitMode) (shown bool, err error) {
 				return shown, err
 			}
 		}
-		if p == timeline.WaitNone {
-			p = timeline.WaitCauses
+		if w == timeline.WaitNone {
+			w = timeline.WaitCauses
 		}
 	}
 }

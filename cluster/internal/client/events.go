@@ -75,8 +75,8 @@ func (c *Client) mergeEvents(
 	return nil
 }
 
-// readEvents passes one Region's events to w, up to the current end of its log.
-func (c *Client) readEvents(ctx context.Context, r *layout.Region, q adminapi.EventQuery, w *streamMerger) error {
+// readEvents passes one Region's events to m, up to the current end of its log.
+func (c *Client) readEvents(ctx context.Context, r *layout.Region, q adminapi.EventQuery, m *streamMerger) error {
 	node, err := c.anyNode(ctx, r)
 	if err != nil {
 		return err
@@ -85,7 +85,7 @@ func (c *Client) readEvents(ctx context.Context, r *layout.Region, q adminapi.Ev
 		if err != nil {
 			return err
 		}
-		pushed := w.push(ctx, e)
+		pushed := m.push(ctx, e)
 		if !pushed {
 			break
 		}

@@ -255,8 +255,8 @@ type Backoff struct{ next time.Duration }
 func NewBackoff() *Backoff { return &Backoff{next: 500 * time.Microsecond} }
 
 // Wait sleeps for the current delay and increases it, or returns ctx's error if ctx is done first.
-func (p *Backoff) Wait(ctx context.Context) error {
-	now := p.next
-	p.next = min(now+now/4, 50*time.Millisecond)
+func (b *Backoff) Wait(ctx context.Context) error {
+	now := b.next
+	b.next = min(now+now/4, 50*time.Millisecond)
 	return wake.Sleep(ctx, now)
 }

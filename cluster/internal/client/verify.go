@@ -47,41 +47,41 @@ func (c *Client) Verify(ctx context.Context) (view.Verification, error) {
 	return v.verify(ctx)
 }
 
-func (c *verifier) verify(ctx context.Context) (view.Verification, error) {
+func (vr *verifier) verify(ctx context.Context) (view.Verification, error) {
 	// Regions exchange signed log heads (position and chain hash). A log that contradicts one was
 	// altered. Each node keeps the heads in a file, which must be downloaded if the node is on another host.
-	headsFile := filepath.Base(c.Dir.Node("").Heads()) // the same name in every node's directory
-	if err := c.fetch(ctx, c.File.Nodes(), headsFile); err != nil {
-		c.Note("%v", err) // continue with the log heads that are available locally
+	headsFile := filepath.Base(vr.Dir.Node("").Heads()) // the same name in every node's directory
+	if err := vr.fetch(ctx, vr.File.Nodes(), headsFile); err != nil {
+		vr.Note("%v", err) // continue with the log heads that are available locally
 	}
-	signed := c.loadSignedHeads() // load the heads first, so that none is newer than the state verified below
+	signed := vr.loadSignedHeads() // load the heads first, so that none is newer than the state verified below
 	nodes := []view.NodeVerification{}
 	logs := map[string]*divergence.Node{}
-	unread := map[string]string{}         // error messages by node
-	var unchecked, holes []string         // of the nodes' event logs, and of their audit logs
-	for _, name := range c.File.Nodes() { // sequentially, because each replay may hold a node's whole state in memory
+	unread := map[string]string{}          // error messages by node
+	var unchecked, holes []string          // of the nodes' event logs, and of their audit logs
+	for _, name := range vr.File.Nodes() { // sequentially, because each replay may hold a node's whole state in memory
 		if ctx.Err() != nil {
 			unread[name] = fmt.Sprintf("%s and the remaining nodes were not verified: %v", name, ctx.Err())
 			break
 		}
 		start := time.Now()
 		log := new(divergence.Node)
-		n, err := c.verifyNode(ctx, name, signed, log)
+		n, err := vr.verifyNode(ctx, name, signed, log)
 		var lost, uncompared []string
 		if err == nil {
-			uncompared, err = c.verifyLife(ctx, &n)
+			uncompared, err = vr.verifyLife(ctx, &n)
 		}
 		if slices.ContainsFunc(n.Findings, blamesNode) {
-			c.data[name] = dataBad
+			vr.data[name] = dataBad
 		}
 		if err == nil {
-			lost, err = c.verifyAuditLog(&n, signed)
+			lost, err = vr.verifyAuditLog(&n, signed)
 		}
 		if errors.Is(err, statedb.ErrDamaged) {
-			c.data[name] = dataBad
-			delete(c.pending, name) // the damage replaces the node's other problems
+			vr.data[name] = dataBad
+			delete(vr.pending, name) // the damage replaces the node's other problems
 			n = view.NodeVerification{Name: name, Damaged: true}
-			c.addProblem(&n, diagnosis.Problem{Text: err.Error()}, c.repairAdvice)
+			vr.addProblem(&n, diagnosis.Problem{Text: err.Error()}, vr.repairAdvice)
 			nodes = append(nodes, n)
 			continue
 		}
@@ -90,20 +90,20 @@ func (c *verifier) verify(ctx context.Context) (view.Verification, error) {
 			continue
 		}
 		if took := time.Since(start); took > slowVerifyThreshold {
-			c.Note("%s: %d records replayed in %s", name, n.Seq, took.Round(100*time.Millisecond))
+			vr.Note("%s: %d records replayed in %s", name, n.Seq, took.Round(100*time.Millisecond))
 		}
 		nodes = append(nodes, n)
 		logs[name] = log
-		if c.data[name] != dataBad {
-			c.data[name] = dataGood // unless compareLogs finds otherwise
+		if vr.data[name] != dataBad {
+			vr.data[name] = dataGood // unless compareLogs finds otherwise
 		}
 		unchecked = append(unchecked, uncompared...)
 		holes = append(holes, lost...)
 	}
-	c.noteHaltedKeys(ctx)
+	vr.noteHaltedKeys(ctx)
 	// Some problems concern no current node: a forked or truncated event log, or a removed node's audit log.
-	former := c.checkFormerAuditLogs(signed)
-	c.countUnapplied(nodes)
+	former := vr.checkFormerAuditLogs(signed)
+	vr.countUnapplied(nodes)
 	logEnds := nodes
 	if len(signed.truncations(nodes)) > 0 {
 		var unflushed []string
@@ -111,10 +111,10 @@ func (c *verifier) verify(ctx context.Context) (view.Verification, error) {
 		unchecked = append(unchecked, unflushed...)
 	}
 	regionProblems := append(signed.contradictions(logEnds), former.problems...)
-	unchecked = append(unchecked, c.compareLogs(nodes, logs)...)
+	unchecked = append(unchecked, vr.compareLogs(nodes, logs)...)
 
-	c.warnOfUnapplied(ctx, nodes)
-	c.completeProblems(nodes)
+	vr.warnOfUnapplied(ctx, nodes)
+	vr.completeProblems(nodes)
 	for _, n := range nodes {
 		if n.Damaged {
 			unread[n.Name] = n.Name + ": " + n.Problems[0]
@@ -129,14 +129,14 @@ func (c *verifier) verify(ctx context.Context) (view.Verification, error) {
 	v.EventLogUnchecked = len(unchecked) > 0
 	if len(unread) > 0 {
 		v.OK = false
-		return v, fmt.Errorf("%w: %s", ErrUnknown, c.joinInNodeOrder(unread))
+		return v, fmt.Errorf("%w: %s", ErrUnknown, vr.joinInNodeOrder(unread))
 	}
 	return v, nil
 }
 
-func (c *verifier) joinInNodeOrder(byNode map[string]string) string {
+func (vr *verifier) joinInNodeOrder(byNode map[string]string) string {
 	var messages []string
-	for _, name := range c.File.Nodes() {
+	for _, name := range vr.File.Nodes() {
 		if message, ok := byNode[name]; ok {
 			messages = append(messages, message)
 		}
@@ -145,16 +145,16 @@ func (c *verifier) joinInNodeOrder(byNode map[string]string) string {
 }
 
 // countUnapplied sets Unapplied for the stopped nodes.
-func (c *verifier) countUnapplied(nodes []view.NodeVerification) {
+func (vr *verifier) countUnapplied(nodes []view.NodeVerification) {
 	for i, n := range nodes {
-		if node, _ := c.File.Node(n.Name); c.isStopped(*node) {
-			nodes[i].Unapplied = survivor.Unapplied(c.Dir, c.File, *node)
+		if node, _ := vr.File.Node(n.Name); vr.isStopped(*node) {
+			nodes[i].Unapplied = survivor.Unapplied(vr.Dir, vr.File, *node)
 		}
 	}
 }
 
 // warnOfUnapplied warns of each Region in which a node has records only in its Raft log.
-func (c *verifier) warnOfUnapplied(ctx context.Context, nodes []view.NodeVerification) {
+func (vr *verifier) warnOfUnapplied(ctx context.Context, nodes []view.NodeVerification) {
 	behind := map[string][]string{} // by Region
 	for _, n := range nodes {
 		if n.Unapplied > 0 && !n.Damaged { // a damaged node shows no state, and does not start
@@ -164,13 +164,13 @@ func (c *verifier) warnOfUnapplied(ctx context.Context, nodes []view.NodeVerific
 	}
 
 	const format = "the Raft log is ahead of the state shown for %s, so acknowledged writes may be missing%s"
-	for _, r := range c.File.Regions {
+	for _, r := range vr.File.Regions {
 		if len(behind[r.Name]) == 0 {
 			continue
 		}
 		toStart := r.Name
-		if slices.ContainsFunc(r.Nodes, func(n layout.Node) bool { return c.data[n.Name] != dataGood }) {
-			toStart = c.stoppedGoodNodes(r.Name)
+		if slices.ContainsFunc(r.Nodes, func(n layout.Node) bool { return vr.data[n.Name] != dataGood }) {
+			toStart = vr.stoppedGoodNodes(r.Name)
 		}
 		advice := ""
 		if toStart != "" {
@@ -201,22 +201,22 @@ func addUnapplied(nodes []view.NodeVerification) (raised []view.NodeVerification
 //
 // Mismatches are listed in the result's Findings. An error means that a check could not be completed. verifyNode
 // fills log for the comparison with the other nodes.
-func (c *verifier) verifyNode(
+func (vr *verifier) verifyNode(
 	ctx context.Context, name string, signed signedHeads, log *divergence.Node,
 ) (view.NodeVerification, error) {
-	path, release, err := c.stableState(ctx, name) // a checkpoint, if the node may still change its state
+	path, release, err := vr.stableState(ctx, name) // a checkpoint, if the node may still change its state
 	if err != nil {
 		return view.NodeVerification{}, err
 	}
 	defer release()
-	node, _ := c.File.Node(name)
+	node, _ := vr.File.Node(name)
 	if node.Remote {
-		if err := c.downloadAuditLogs(ctx, []string{name}); err != nil {
+		if err := vr.downloadAuditLogs(ctx, []string{name}); err != nil {
 			return view.NodeVerification{}, err
 		}
 	}
 	place := keyengine.Place{Partition: arn.PartitionOf(layout.RegionOf(name)), Region: layout.RegionOf(name)}
-	archived, err := archive.Open(ctx, c.Dir.Archive(c.File), place.Region)
+	archived, err := archive.Open(ctx, vr.Dir.Archive(vr.File), place.Region)
 	if err != nil {
 		return view.NodeVerification{}, err
 	}
@@ -228,7 +228,7 @@ func (c *verifier) verifyNode(
 		return view.NodeVerification{}, err
 	}
 	// A stopped local node with an empty state never flushed it to disk; its data is only in the Raft log.
-	if !node.Remote && replay.Meta.Seq == 0 && !process.Node(c.Dir, name).Alive() {
+	if !node.Remote && replay.Meta.Seq == 0 && !process.Node(vr.Dir, name).Alive() {
 		return view.NodeVerification{}, fmt.Errorf(
 			"the node was killed before it flushed its state to disk: run `meridian start %s` first", name,
 		)
@@ -247,15 +247,15 @@ func (c *verifier) verifyNode(
 		return n, err
 	}
 	if replay.ArchiveErr != nil { // part of the log could not be read
-		c.Note("%s: the stored state was not compared with a replay of the event log: %v", name, replay.ArchiveErr)
+		vr.Note("%s: the stored state was not compared with a replay of the event log: %v", name, replay.ArchiveErr)
 	}
-	if replay.Meta.ClusterID != c.File.ID {
+	if replay.Meta.ClusterID != vr.File.ID {
 		text := fmt.Sprintf("the node's state belongs to a different cluster (%q)", replay.Meta.ClusterID)
 		n.Findings = append(n.Findings, diagnosis.Problem{Text: text})
 	}
-	if c.isStopped(*node) { // a running node has passed this check
-		if err := survivor.CheckWatermark(c.Dir, c.File, *node); err != nil {
-			c.addProblem(&n, diagnosis.Problem{Text: err.Error()}, c.repairAdvice)
+	if vr.isStopped(*node) { // a running node has passed this check
+		if err := survivor.CheckWatermark(vr.Dir, vr.File, *node); err != nil {
+			vr.addProblem(&n, diagnosis.Problem{Text: err.Error()}, vr.repairAdvice)
 		}
 	}
 
@@ -269,27 +269,27 @@ func (c *verifier) verifyNode(
 		Invalid: slices.ContainsFunc(n.Findings, blamesNode),
 		Log:     log.Log,
 	}
-	return n, c.verifyRing(ctx, &n, path, replay.Meta)
+	return n, vr.verifyRing(ctx, &n, path, replay.Meta)
 }
 
 // verifyLife checks a node whose state is of a life that a recovery has ended, so that no signed head applies to it.
 // Either the recovery made the node, which has yet to apply the record of its new life, or older files were put back.
 // A node cannot start from those, because they have its former ID. verifyLife adds that problem to n, and otherwise
 // returns a line on what was not checked.
-func (c *verifier) verifyLife(ctx context.Context, n *view.NodeVerification) (unchecked []string, err error) {
-	r, _ := c.File.Region(layout.RegionOf(n.Name))
+func (vr *verifier) verifyLife(ctx context.Context, n *view.NodeVerification) (unchecked []string, err error) {
+	r, _ := vr.File.Region(layout.RegionOf(n.Name))
 	if n.Life >= r.Life {
 		return nil, nil
 	}
-	node, _ := c.File.Node(n.Name)
-	if !node.Remote && !process.Node(c.Dir, n.Name).Alive() {
-		v, err := survivor.Inspect(ctx, c.Dir, c.File, *node)
+	node, _ := vr.File.Node(n.Name)
+	if !node.Remote && !process.Node(vr.Dir, n.Name).Alive() {
+		v, err := survivor.Inspect(ctx, vr.Dir, vr.File, *node)
 		if err != nil {
 			return nil, err
 		}
 		if v.Damage != nil {
 			const format = "its state is from before the last recovery of %s, and it cannot start: %v"
-			c.addProblem(n, diagnosis.Problem{Text: fmt.Sprintf(format, r.Name, v.Damage)}, c.repairAdvice)
+			vr.addProblem(n, diagnosis.Problem{Text: fmt.Sprintf(format, r.Name, v.Damage)}, vr.repairAdvice)
 			return nil, nil
 		}
 	}

@@ -33,16 +33,16 @@ type pendingAdvice struct {
 }
 
 // addProblem adds a problem to n, whose advice completeProblems will get from advise.
-func (c *verifier) addProblem(n *view.NodeVerification, problem diagnosis.Problem, advise func(node string) string) {
-	c.pending[n.Name] = append(c.pending[n.Name], pendingAdvice{len(n.Findings), advise})
+func (vr *verifier) addProblem(n *view.NodeVerification, problem diagnosis.Problem, advise func(node string) string) {
+	vr.pending[n.Name] = append(vr.pending[n.Name], pendingAdvice{len(n.Findings), advise})
 	n.Findings = append(n.Findings, problem)
 }
 
 // completeProblems adds the advice to the nodes' Findings, once all nodes are checked, and renders them as Problems.
-func (c *verifier) completeProblems(nodes []view.NodeVerification) {
+func (vr *verifier) completeProblems(nodes []view.NodeVerification) {
 	for i := range nodes {
 		n := &nodes[i]
-		for _, p := range c.pending[n.Name] {
+		for _, p := range vr.pending[n.Name] {
 			n.Findings[p.problem].Advice = p.advise(n.Name)
 		}
 		n.Problems = []string{} // an empty JSON array, not null
@@ -53,8 +53,8 @@ func (c *verifier) completeProblems(nodes []view.NodeVerification) {
 }
 
 // repairAdvice returns the next step for a node whose files cannot be used.
-func (c *verifier) repairAdvice(name string) string {
-	r, _ := c.File.Region(layout.RegionOf(name))
+func (vr *verifier) repairAdvice(name string) string {
+	r, _ := vr.File.Region(layout.RegionOf(name))
 	voters := r.Voters()
 	if len(voters) == 1 && voters[0].Name == name {
 		return fmt.Sprintf("It is the only voting node of %s: run `meridian restart %s`, "+
@@ -66,9 +66,9 @@ func (c *verifier) repairAdvice(name string) string {
 	for _, n := range voters {
 		switch {
 		case n.Name == name:
-		case c.data[n.Name] == dataGood || !c.isStopped(n):
+		case vr.data[n.Name] == dataGood || !vr.isStopped(n):
 			available++
-		case c.data[n.Name] == dataUnverified:
+		case vr.data[n.Name] == dataUnverified:
 			unverified = append(unverified, n.Name)
 		}
 	}
@@ -76,7 +76,7 @@ func (c *verifier) repairAdvice(name string) string {
 	quorum := len(voters)/2 + 1
 	switch {
 	case available >= quorum:
-		return "Next: " + c.replaceCommands(name)
+		return "Next: " + vr.replaceCommands(name)
 	case available+len(unverified) >= quorum: // a recovery can lose writes, and may be unnecessary
 		return fmt.Sprintf("%s has too few verified nodes to replace it: verify again once %s can be read, "+
 			"or else see `meridian recover-region --help`", r.Name, strings.Join(unverified, ", "))
@@ -85,23 +85,23 @@ func (c *verifier) repairAdvice(name string) string {
 }
 
 // forkAdvice returns the choice of repairs for a node with records that the majority lacks.
-func (c *verifier) forkAdvice(name string) string {
-	return "It " + view.ForkRepair(name) + ". To give them up instead, run " + c.replaceCommands(name)
+func (vr *verifier) forkAdvice(name string) string {
+	return "It " + view.ForkRepair(name) + ". To give them up instead, run " + vr.replaceCommands(name)
 }
 
 // wrongRingAdvice returns the next step for a node whose key ring does not match its key material.
-func (c *verifier) wrongRingAdvice(name string) string {
+func (vr *verifier) wrongRingAdvice(name string) string {
 	return fmt.Sprintf("If another node of the Region is good, run %s; "+
-		"otherwise restore a backup with the key ring that was saved with it", c.replaceCommands(name))
+		"otherwise restore a backup with the key ring that was saved with it", vr.replaceCommands(name))
 }
 
 // replaceCommands returns the commands that replace a node, which must be stopped while its peers run.
-func (c *verifier) replaceCommands(name string) string {
+func (vr *verifier) replaceCommands(name string) string {
 	var commands []string
-	if process.Node(c.Dir, name).Alive() {
+	if process.Node(vr.Dir, name).Alive() {
 		commands = append(commands, "`meridian stop "+name+"`")
 	}
-	if peers := c.stoppedGoodNodes(layout.RegionOf(name)); peers != "" {
+	if peers := vr.stoppedGoodNodes(layout.RegionOf(name)); peers != "" {
 		commands = append(commands, "`meridian start "+peers+"`")
 	}
 	commands = append(commands, "`meridian replace "+name+"`")
@@ -109,17 +109,17 @@ func (c *verifier) replaceCommands(name string) string {
 }
 
 // stoppedGoodNodes returns the nodes of a Region that are safe to start, as arguments for `meridian start`.
-func (c *verifier) stoppedGoodNodes(region string) string {
-	r, _ := c.File.Region(region)
+func (vr *verifier) stoppedGoodNodes(region string) string {
+	r, _ := vr.File.Region(region)
 	var names []string
 	for _, n := range r.Nodes {
-		if c.isStopped(n) && c.data[n.Name] == dataGood {
+		if vr.isStopped(n) && vr.data[n.Name] == dataGood {
 			names = append(names, n.Name)
 		}
 	}
 	return strings.Join(names, " ")
 }
 
-func (c *verifier) isStopped(n layout.Node) bool {
-	return !n.Remote && !process.Node(c.Dir, n.Name).Alive()
+func (vr *verifier) isStopped(n layout.Node) bool {
+	return !n.Remote && !process.Node(vr.Dir, n.Name).Alive()
 }

@@ -16,14 +16,14 @@ type observedDomain struct {
 }
 
 // ObserveRecord is called by statedb.Verify.
-func (d observedDomain) ObserveRecord(e statedb.Stored) {
-	d.log.Add(e.Seq, e.Index, e.Term, e.Chain, e.Digest)
+func (d observedDomain) ObserveRecord(s statedb.Stored) {
+	d.log.Add(s.Seq, s.Index, s.Term, s.Chain, s.Digest)
 }
 
 // compareLogs adds a problem to each of nodes that disagrees with another node of its Region, and returns the
 // comparisons that were impossible. logs holds the nodes that could be read, by name.
-func (c *verifier) compareLogs(nodes []view.NodeVerification, logs map[string]*divergence.Node) (unchecked []string) {
-	for _, r := range c.File.Regions {
+func (vr *verifier) compareLogs(nodes []view.NodeVerification, logs map[string]*divergence.Node) (unchecked []string) {
+	for _, r := range vr.File.Regions {
 		var read []*divergence.Node
 		for _, name := range r.Names() {
 			if log := logs[name]; log != nil {
@@ -38,16 +38,16 @@ func (c *verifier) compareLogs(nodes []view.NodeVerification, logs map[string]*d
 			if !found {
 				continue
 			}
-			c.data[n.Name] = dataBad
+			vr.data[n.Name] = dataBad
 			problem := diagnosis.Problem{Text: finding.Problem, Record: finding.Record}
 			switch {
 			case !finding.Outvoted:
 				problem.Disputants = finding.Opponents
 				n.Findings = append(n.Findings, problem)
 			case finding.HasOwnRecord && !logs[n.Name].Invalid:
-				c.addProblem(n, problem, c.forkAdvice)
+				vr.addProblem(n, problem, vr.forkAdvice)
 			default:
-				c.addProblem(n, problem, c.repairAdvice)
+				vr.addProblem(n, problem, vr.repairAdvice)
 			}
 		}
 		unchecked = append(unchecked, divergence.Uncompared(read)...)

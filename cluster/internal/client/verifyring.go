@@ -32,15 +32,15 @@ const ringCheckTimeout = 10 * time.Minute
 // statePath, and records the result in n. It prefers the ring on disk, which the node needs for its next
 // start. If that ring is on another machine or locked, the running node does the check with the ring in its
 // memory. at is the position of the state in statePath.
-func (c *verifier) verifyRing(ctx context.Context, n *view.NodeVerification, statePath string, at statedb.Meta) error {
-	node, _ := c.File.Node(n.Name)
-	running := node.Remote || process.Node(c.Dir, n.Name).Alive()
+func (vr *verifier) verifyRing(ctx context.Context, n *view.NodeVerification, statePath string, at statedb.Meta) error {
+	node, _ := vr.File.Node(n.Name)
+	running := node.Remote || process.Node(vr.Dir, n.Name).Alive()
 	var repair adminapi.RingRepair
 	if running {
-		repair = c.repairRing(ctx, n.Name)
+		repair = vr.repairRing(ctx, n.Name)
 	}
 
-	ringFiles := c.Dir.Node(n.Name).Ring()
+	ringFiles := vr.Dir.Node(n.Name).Ring()
 	// A ring is locked if its root key is encrypted, for example with a passphrase. The key's file then has a
 	// plaintext note that describes how to unlock it.
 	lockNote, _ := ringFiles.Note() // Open reports an unreadable root key below
@@ -49,7 +49,7 @@ func (c *verifier) verifyRing(ctx context.Context, n *view.NodeVerification, sta
 		if repair.Error != "" {
 			n.Findings = append(n.Findings, ringOnlyInMemory(n.Name, repair.Error))
 		}
-		return c.verifyRingOnNode(ctx, n, at)
+		return vr.verifyRingOnNode(ctx, n, at)
 	}
 	if locked { // and the node is stopped, so try the secrets in this process's environment
 		var err error
@@ -66,7 +66,7 @@ func (c *verifier) verifyRing(ctx context.Context, n *view.NodeVerification, sta
 		n.Findings = append(n.Findings, ringOnlyInMemory(n.Name, cmp.Or(repair.Error, err.Error())))
 		return nil
 	case err != nil:
-		c.addProblem(n, diagnosis.Problem{Text: "its key ring cannot be opened: " + err.Error()}, c.repairAdvice)
+		vr.addProblem(n, diagnosis.Problem{Text: "its key ring cannot be opened: " + err.Error()}, vr.repairAdvice)
 		return nil
 	}
 	return statedb.Read(statePath, func(state rows.Reader) {
@@ -76,7 +76,7 @@ func (c *verifier) verifyRing(ctx context.Context, n *view.NodeVerification, sta
 			wrong := region.WrongLeaves(state, ring)
 			failedKey = wrong[slices.Min(slices.Collect(maps.Keys(wrong)))].KeyID
 		}
-		c.recordRingCheck(ctx, n, at, check, failedKey)
+		vr.recordRingCheck(ctx, n, at, check, failedKey)
 	})
 }
 
@@ -171,8 +171,8 @@ func ringOnlyInMemory(name, cause string) diagnosis.Problem {
 	}
 }
 
-func (c *verifier) verifyRingOnNode(ctx context.Context, n *view.NodeVerification, at statedb.Meta) error {
-	node, err := adminapi.Connect(c.Network, c.Dir, n.Name)
+func (vr *verifier) verifyRingOnNode(ctx context.Context, n *view.NodeVerification, at statedb.Meta) error {
+	node, err := adminapi.Connect(vr.Network, vr.Dir, n.Name)
 	if err != nil {
 		return err
 	}
@@ -182,16 +182,16 @@ func (c *verifier) verifyRingOnNode(ctx context.Context, n *view.NodeVerificatio
 	if err != nil {
 		return fmt.Errorf("check key ring: %w", err)
 	}
-	c.recordRingCheck(ctx, n, at, region.RingCheck(check), "")
+	vr.recordRingCheck(ctx, n, at, region.RingCheck(check), "")
 	return nil
 }
 
 // recordRingCheck adds check to n. failedKey is the ID of a key whose material failed, if one is known.
-func (c *verifier) recordRingCheck(
+func (vr *verifier) recordRingCheck(
 	ctx context.Context, n *view.NodeVerification, at statedb.Meta, check region.RingCheck, failedKey string,
 ) {
 	n.Unwrapped = check.Unwrapped
-	if check.Destroyed > 0 && c.logEndsAt(ctx, n.Name, at) { // no later deletion can explain it
+	if check.Destroyed > 0 && vr.logEndsAt(ctx, n.Name, at) { // no later deletion can explain it
 		check.Failed += check.Destroyed
 		check.Destroyed = 0
 	}
@@ -202,12 +202,12 @@ func (c *verifier) recordRingCheck(
 			p.Text += ", such as that of key " + failedKey
 			p.Keys = []string{failedKey}
 		}
-		c.addProblem(n, p, c.wrongRingAdvice)
+		vr.addProblem(n, p, vr.wrongRingAdvice)
 	}
 	// The key ring is read after the node's state and is saved more often, so it may reflect key
 	// deletions that the state does not show yet.
 	if check.Destroyed > 0 {
-		c.Note("%s: its key ring has destroyed %d of %d key materials that its state still lists; "+
+		vr.Note("%s: its key ring has destroyed %d of %d key materials that its state still lists; "+
 			"this is expected only if keys were just deleted",
 			n.Name, check.Destroyed, check.Total())
 	}

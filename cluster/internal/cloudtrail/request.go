@@ -83,36 +83,36 @@ func (r *Record) request(permission, prefix string, external bool) Request {
 }
 
 // addKey sets the ARN of the key that was used, and that of the alias if the request named one.
-func (r *Record) addKey(q *Request) {
-	name, _ := arn.Parse(q.Name)
+func (r *Record) addKey(req *Request) {
+	name, _ := arn.Parse(req.Name)
 	partition, account := arn.PartitionOf(r.AWSRegion), cmp.Or(name.Account, r.UserIdentity.AccountID)
 	if name.Form.IsAlias() {
-		q.Alias = arn.Alias{Partition: partition, Region: r.AWSRegion, Account: account, Name: name.ID}.String()
-		q.Facts["kms:requestalias"] = name.ID
+		req.Alias = arn.Alias{Partition: partition, Region: r.AWSRegion, Account: account, Name: name.ID}.String()
+		req.Facts["kms:requestalias"] = name.ID
 	} else if name.ID != "" {
-		q.Key = arn.Key{Partition: partition, Region: r.AWSRegion, Account: account, ID: name.ID}.String()
+		req.Key = arn.Key{Partition: partition, Region: r.AWSRegion, Account: account, ID: name.ID}.String()
 	}
 	for _, resource := range r.Resources {
 		if _, err := arn.ParseKey(resource.ARN); err != nil { // an alias
 			continue
 		}
-		q.Key = resource.ARN
-		if q.Permission != "ReEncryptTo" { // ReEncrypt lists the source and then the destination
+		req.Key = resource.ARN
+		if req.Permission != "ReEncryptTo" { // ReEncrypt lists the source and then the destination
 			return
 		}
 	}
 }
 
 // addCallerFacts sets the condition keys that describe the caller. An empty value is a fact that the record lacks.
-func (r *Record) addCallerFacts(q *Request) {
+func (r *Record) addCallerFacts(req *Request) {
 	who, session := &r.UserIdentity, &r.UserIdentity.SessionContext
-	q.Facts = map[string]string{
+	req.Facts = map[string]string{
 		"aws:sourceip": r.SourceIPAddress, "aws:useragent": r.UserAgent, "aws:userid": who.PrincipalID,
 	}
 	setIf := func(applies bool, value string, keys ...string) {
 		for _, key := range keys {
 			if applies {
-				q.Facts[key] = value
+				req.Facts[key] = value
 			}
 		}
 	}
@@ -123,8 +123,8 @@ func (r *Record) addCallerFacts(q *Request) {
 	setIf(temporary, session.Attributes.CreationDate, "aws:tokenissuetime")
 	setIf(temporary, session.Attributes.MFAAuthenticated, "aws:multifactorauthpresent")
 	setIf(session.SourceIdentity != "", session.SourceIdentity, "aws:sourceidentity")
-	setIf(r.Meridian.SessionTags || q.External, "", "aws:principaltag/")
-	setIf(q.External, "", "aws:principalorg", "aws:resourceorg")
+	setIf(r.Meridian.SessionTags || req.External, "", "aws:principaltag/")
+	setIf(req.External, "", "aws:principalorg", "aws:resourceorg")
 	setIf(r.AdditionalEventData["recipient"] != nil || r.Meridian.Recipient, "", "kms:recipientattestation:")
 	setIf(r.OwnersCopy(), "", "aws:principalarn", "aws:principaltype", "aws:username", "aws:sourceidentity",
 		"aws:multifactorauth", "aws:tokenissuetime", "sts:")
@@ -132,15 +132,15 @@ func (r *Record) addCallerFacts(q *Request) {
 	isService := who.Type == "AWSService"
 	forwarded := who.InvokedBy != "" && !isService
 	if forwarded {
-		q.ViaService = viaService(who.InvokedBy, q.Context)
+		req.ViaService = viaService(who.InvokedBy, req.Context)
 	}
-	if forwarded && !q.External && q.ViaService != "kms" { // Meridian sets no address for such a request
-		delete(q.Facts, "aws:sourceip")
+	if forwarded && !req.External && req.ViaService != "kms" { // Meridian sets no address for such a request
+		delete(req.Facts, "aws:sourceip")
 	}
 	setIf(forwarded, "", "aws:useragent")
-	setIf(forwarded && q.External, "", "aws:calledvia")
-	setIf(forwarded && q.ViaService == "", "", "kms:viaservice", "aws:viaawsservice")
-	setIf(isService || (forwarded && q.External), "", "aws:sourcearn", "aws:sourceaccount", "aws:sourceorg")
+	setIf(forwarded && req.External, "", "aws:calledvia")
+	setIf(forwarded && req.ViaService == "", "", "kms:viaservice", "aws:viaawsservice")
+	setIf(isService || (forwarded && req.External), "", "aws:sourcearn", "aws:sourceaccount", "aws:sourceorg")
 }
 
 // serviceSpellings maps the names that some services have in invokedBy to those in kms:ViaService.

@@ -60,30 +60,30 @@ type Response struct {
 }
 
 // String returns the error code and message, or "accepted" on success.
-func (a Response) String() string {
+func (r Response) String() string {
 	switch {
-	case a.Code == "":
+	case r.Code == "":
 		return "accepted"
-	case a.Message == "":
-		return a.Code + ", without a message"
+	case r.Message == "":
+		return r.Code + ", without a message"
 	}
-	return a.Code + ": " + a.Message
+	return r.Code + ": " + r.Message
 }
 
 // Unimplemented reports whether the response means that the endpoint does not implement the operation.
-func (a Response) Unimplemented() bool {
-	if a.Status == http.StatusNotImplemented {
+func (r Response) Unimplemented() bool {
+	if r.Status == http.StatusNotImplemented {
 		return true
 	}
-	if strings.Contains(a.Code, "UnknownOperation") || strings.Contains(a.Code, "NotImplemented") {
+	if strings.Contains(r.Code, "UnknownOperation") || strings.Contains(r.Code, "NotImplemented") {
 		return true
 	}
 	// MiniStack's and floci's codes. KMS's own UnsupportedOperationException is about a key, not an operation.
-	if a.Code == "InvalidAction" || a.Code == "UnsupportedOperation" {
+	if r.Code == "InvalidAction" || r.Code == "UnsupportedOperation" {
 		return true
 	}
 	notImplemented := regexp.MustCompile(`(?i)not (yet )?(been )?implemented`)
-	return a.Status != http.StatusBadRequest && notImplemented.MatchString(a.Message)
+	return r.Status != http.StatusBadRequest && notImplemented.MatchString(r.Message)
 }
 
 // CheckURL returns an error unless text is an HTTP or HTTPS URL without a path, query or user.

@@ -15,7 +15,7 @@ import (
 type transport func(*http.Request) (*http.Response, error)
 
 // RoundTrip implements http.RoundTripper.
-func (f transport) RoundTrip(r *http.Request) (*http.Response, error) { return f(r) }
+func (tr transport) RoundTrip(r *http.Request) (*http.Response, error) { return tr(r) }
 
 // stub returns an in-memory endpoint that sends the same response to every request.
 func stub(status int, body string, headers ...string) endpoint.Endpoint {

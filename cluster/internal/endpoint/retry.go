@@ -44,15 +44,15 @@ func readOnly(operation string) bool {
 
 // transient reports whether another attempt may succeed. Refused connections and DNS or TLS errors
 // do not count: they usually mean a wrong address, which the user should learn at once.
-func transient(a Response, err error) bool {
+func transient(r Response, err error) bool {
 	switch {
-	case a.Status == http.StatusTooManyRequests: // a proxy may send this status without a KMS error code
+	case r.Status == http.StatusTooManyRequests: // a proxy may send this status without a KMS error code
 		return true
 	case err != nil:
 		return errors.As(err, new(timeoutError)) || errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) ||
 			errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE)
 	}
-	return a.Code == "ThrottlingException" || (a.Status >= http.StatusInternalServerError && !a.Unimplemented())
+	return r.Code == "ThrottlingException" || (r.Status >= http.StatusInternalServerError && !r.Unimplemented())
 }
 
 // timeoutError reports that one attempt exceeded requestTimeout.

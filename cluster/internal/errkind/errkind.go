@@ -26,4 +26,4 @@ type classified struct {
 	kind Kind
 }
 
-func (e classified) Unwrap() []error { return []error{e.error, e.kind} }
+func (c classified) Unwrap() []error { return []error{c.error, c.kind} }

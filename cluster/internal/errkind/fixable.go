@@ -6,4 +6,4 @@ type Fixable struct {
 	Command string
 }
 
-func (e Fixable) Error() string { return e.Text + " `" + e.Command + "`" }
+func (f Fixable) Error() string { return f.Text + " `" + f.Command + "`" }

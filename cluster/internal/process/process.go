@@ -268,28 +268,28 @@ func (r Role) Running() bool {
 // matches reports whether a process's command line names this role and data directory. An exiting
 // process has no command line and matches: it may still hold the role's ports, a signal cannot harm
 // it, and the caller has already compared its PID and start time.
-func (r Role) matches(p Info) bool {
-	if len(p.Args) == 0 {
+func (r Role) matches(info Info) bool {
+	if len(info.Args) == 0 {
 		return true
 	}
-	dataDir, ok := flagValue(p.Args, "--data")
+	dataDir, ok := flagValue(info.Args, "--data")
 	if !ok {
 		dataDir = DefaultDataDir
 	}
-	if !filepath.IsAbs(dataDir) && p.Dir != "" { // the kernel hides a node's working directory
-		dataDir = filepath.Join(p.Dir, dataDir)
+	if !filepath.IsAbs(dataDir) && info.Dir != "" { // the kernel hides a node's working directory
+		dataDir = filepath.Join(info.Dir, dataDir)
 	}
 	if filepath.IsAbs(dataDir) && !sameFile(dataDir, string(r.dir)) {
 		return false
 	}
 	if name, ok := flagValue(r.args, "--name"); ok {
-		got, _ := flagValue(p.Args, "--name")
-		return got == name && slices.Contains(p.Args, "node")
+		got, _ := flagValue(info.Args, "--name")
+		return got == name && slices.Contains(info.Args, "node")
 	}
 	if r.args[0] == "supervise" { // a foreground `meridian up` is also a supervisor
-		return slices.Contains(p.Args, "supervise") || slices.Contains(p.Args, "up")
+		return slices.Contains(info.Args, "supervise") || slices.Contains(info.Args, "up")
 	}
-	return slices.Contains(p.Args, r.args[0])
+	return slices.Contains(info.Args, r.args[0])
 }
 
 func sameFile(a, b string) bool {

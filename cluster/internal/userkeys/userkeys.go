@@ -160,7 +160,7 @@ func lossesWithin(keys []adminapi.KeyState, now time.Time, d time.Duration) (los
 		switch {
 		case isDue(own.DeletionAt), aboutToWait && window <= d:
 			losses = append(losses, name+" is pending deletion")
-		case slices.ContainsFunc(own.Imports, func(m adminapi.Imported) bool { return isDue(m.ValidTo) }):
+		case slices.ContainsFunc(own.Imports, func(imported adminapi.Imported) bool { return isDue(imported.ValidTo) }):
 			losses = append(losses, name+" has imported key material that expires")
 		}
 	}

@@ -173,7 +173,7 @@ func manageable(s *adminapi.KeyState) bool {
 func (a *Ability) setPromote(s, primary *adminapi.KeyState) {
 	intact := s.Own.Complete && s.Own.Halted == "" && len(s.Own.AwaitedRegions) == 0
 	eligible := intact && slices.Contains([]string{keystate.Enabled, keystate.Disabled, keystate.Updating}, s.Own.State)
-	seenEnabled := func(k adminapi.ReplicaStatus) bool { return k.From == s.Region && k.State == keystate.Enabled }
+	seenEnabled := func(r adminapi.ReplicaStatus) bool { return r.From == s.Region && r.State == keystate.Enabled }
 	switch {
 	case s.Own.Role == "PRIMARY":
 		a.Promote = AlreadyPrimary

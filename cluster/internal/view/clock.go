@@ -107,8 +107,8 @@ type DueEvent struct {
 }
 
 // Text renders one line of `meridian clock advance` output.
-func (f *DueEvent) Text() string {
-	return fmt.Sprintf("%s %-15s %-36s %s\n", f.Time, f.Region, f.Key, f.What)
+func (e *DueEvent) Text() string {
+	return fmt.Sprintf("%s %-15s %-36s %s\n", e.Time, e.Region, e.Key, e.What)
 }
 
 // DueEventOf describes an event for `meridian clock advance`. It returns false for events that

@@ -76,10 +76,10 @@ func live(s *adminapi.KeyState) bool {
 	return s != nil && s.Known && s.Own.State != "None" && s.Own.State != "Deleted"
 }
 
-// listed reports whether the key's replicated record r lists region as its current primary or a
+// listed reports whether the key's replicated record s lists region as its current primary or a
 // replica.
-func listed(r *adminapi.SharedState, region string) bool {
-	return slices.ContainsFunc(r.Members, func(m adminapi.ListedMember) bool { return m.Region == region && !m.Gone })
+func listed(s *adminapi.SharedState, region string) bool {
+	return slices.ContainsFunc(s.Members, func(m adminapi.ListedMember) bool { return m.Region == region && !m.Gone })
 }
 
 // external is the origin of imported key material, which is never replicated between Regions.

@@ -47,10 +47,10 @@ func (l Lags) MarkPartitions(faults []fault.Rule) {
 	for i := range l {
 		from, to := l[i].From, l[i].To
 		// A one-way partition counts too, because it blocks either requests or responses.
-		blocks := func(f fault.Rule) bool {
-			forward := f.A == from && f.B == to
-			backward := f.A == to && f.B == from
-			return f.Kind == fault.Partition && (forward || backward)
+		blocks := func(r fault.Rule) bool {
+			forward := r.A == from && r.B == to
+			backward := r.A == to && r.B == from
+			return r.Kind == fault.Partition && (forward || backward)
 		}
 		if slices.ContainsFunc(faults, blocks) {
 			l[i].Partitioned, l[i].LinkUp = true, false
@@ -288,7 +288,7 @@ func (f *keyFamily) statusLags(primary *adminapi.KeyState) (lags []*KeyLag) {
 }
 
 func hasPendingUpdate(s *adminapi.KeyState, to string) bool {
-	return slices.ContainsFunc(s.Own.Obligations, func(o adminapi.PendingMessage) bool { return o.To == to })
+	return slices.ContainsFunc(s.Own.Obligations, func(m adminapi.PendingMessage) bool { return m.To == to })
 }
 
 // Count sets Records and BehindMillis from the sending Region's events for the key. The now

@@ -61,31 +61,31 @@ func properties() []property {
 		// A key has ended once its primary is deleted too.
 		{name: "ended", shared: func(s *shared) string { return textIf(s.Ended, "yes") }},
 
-		{name: "role", own: func(s *own) string { return s.Role }},
+		{name: "role", own: func(o *own) string { return o.Role }},
 		{name: "reported role", own: reportedRole, onlyIf: reportsAnotherRole},
-		{name: "state", own: func(s *own) string { return s.State }},
+		{name: "state", own: func(o *own) string { return o.State }},
 		{name: "deletion", own: deletion},
 		// A member is complete once it has held every key material.
-		{name: "complete", own: func(s *own) string { return textIf(s.Complete, "yes") + textIf(!s.Complete, "no") }},
+		{name: "complete", own: func(o *own) string { return textIf(o.Complete, "yes") + textIf(!o.Complete, "no") }},
 		// The incarnation tells a re-created replica from a deleted one.
-		{name: "incarnation", own: func(s *own) string { return s.Incarnation }},
+		{name: "incarnation", own: func(o *own) string { return o.Incarnation }},
 		// A status is a replica's numbered report of its own state to the primary.
 		{name: "status no.", label: "status version", own: statusVersion},
-		{name: "holds", label: "materials held", own: func(s *own) string { return lines(s.Held, shortID) }},
-		{name: "imported", own: func(s *own) string { return lines(s.Imports, imported) }},
+		{name: "holds", label: "materials held", own: func(o *own) string { return lines(o.Held, shortID) }},
+		{name: "imported", own: func(o *own) string { return lines(o.Imports, imported) }},
 		{name: "owes", label: "unacknowledged", own: obligations},
 		{name: "has heard", label: "peer status", own: peerStatus},
-		{name: "hand-over", label: "handoff", own: func(s *own) string { return s.Handoff }},
+		{name: "hand-over", label: "handoff", own: func(o *own) string { return o.Handoff }},
 		// An invariant violation halts a key. After a loss of log records, it waits for its peer Regions.
-		{name: "halted", own: func(s *own) string { return s.Halted }},
+		{name: "halted", own: func(o *own) string { return o.Halted }},
 		{name: "waits to hear", label: "waiting for", own: awaitedRegions},
-		{name: "role went", label: "past handoffs", own: func(s *own) string { return lines(s.Handoffs, handoff) }},
-		{name: "created", own: func(s *own) string { return shortTime(s.CreatedAt) }},
-		{name: "description", user: func(s *own) []string { return []string{s.Description} }},
+		{name: "role went", label: "past handoffs", own: func(o *own) string { return lines(o.Handoffs, handoff) }},
+		{name: "created", own: func(o *own) string { return shortTime(o.CreatedAt) }},
+		{name: "description", user: func(o *own) []string { return []string{o.Description} }},
 		{name: "policy", own: policy},
-		{name: "tags", user: func(s *own) []string { return s.Tags }},
-		{name: "aliases", user: func(s *own) []string { return s.Aliases }},
-		{name: "grants", own: func(s *own) string { return textIf(s.Grants > 0, fmt.Sprint(s.Grants)) }},
+		{name: "tags", user: func(o *own) []string { return o.Tags }},
+		{name: "aliases", user: func(o *own) []string { return o.Aliases }},
+		{name: "grants", own: func(o *own) string { return textIf(o.Grants > 0, fmt.Sprint(o.Grants)) }},
 	}
 }
 
@@ -159,20 +159,20 @@ func deletion(s *adminapi.OwnState) string {
 	return ""
 }
 
-func imported(m adminapi.Imported) string {
-	return shortID(m.ID) + textIf(m.ValidTo != "", " until "+m.ValidTo)
+func imported(imported adminapi.Imported) string {
+	return shortID(imported.ID) + textIf(imported.ValidTo != "", " until "+imported.ValidTo)
 }
 
-func formatPending(o adminapi.PendingMessage) string { return o.Kind + " to " + o.To }
+func formatPending(m adminapi.PendingMessage) string { return m.Kind + " to " + m.To }
 
-func formatKnownStatus(k adminapi.ReplicaStatus) string {
-	if k.Ready > 0 && k.State == keystate.Enabled { // State is the stored one, which the API shows as Updating
-		k.State = keystate.Updating
+func formatKnownStatus(s adminapi.ReplicaStatus) string {
+	if s.Ready > 0 && s.State == keystate.Enabled { // State is the stored one, which the API shows as Updating
+		s.State = keystate.Updating
 	}
-	return fmt.Sprintf("%s: %d\n  %s at %s", k.From, k.StatusVersion, k.State, k.Applied)
+	return fmt.Sprintf("%s: %d\n  %s at %s", s.From, s.StatusVersion, s.State, s.Applied)
 }
 
-func handoff(c adminapi.HandoffRecord) string { return fmt.Sprintf("%d: to %s", c.Epoch, c.To) }
+func handoff(r adminapi.HandoffRecord) string { return fmt.Sprintf("%d: to %s", r.Epoch, r.To) }
 
 // policy returns a short hash of the key policy, because the full text does not fit in a column.
 func policy(s *adminapi.OwnState) string {

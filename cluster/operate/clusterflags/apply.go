@@ -19,66 +19,66 @@ import (
 
 // checkPlan rejects the flags that do not fit the planned cluster. It runs before anything is stored,
 // so that bad input changes nothing.
-func (o *Flags) checkPlan(planned *operate.Cluster) error {
-	if err := o.checkRegions(planned.File.Names()); err != nil {
+func (flags *Flags) checkPlan(planned *operate.Cluster) error {
+	if err := flags.checkRegions(planned.File.Names()); err != nil {
 		return fmt.Errorf("%w: %w", operate.ErrUsage, err)
 	}
 	// Once a new Region has started, it may hold keys, and so must stay even if seeding then fails.
 	addsRegions := slices.ContainsFunc(planned.File.Regions, func(r layout.Region) bool { return !r.Bootstrapped })
-	if o.Seeds != nil && addsRegions && !planned.File.Ephemeral {
-		if err := o.Seeds.Check(); err != nil {
+	if flags.Seeds != nil && addsRegions && !planned.File.Ephemeral {
+		if err := flags.Seeds.Check(); err != nil {
 			return fmt.Errorf("seed: %w", err)
 		}
 	}
-	if o.Identity == nil {
+	if flags.Identity == nil {
 		if err := checkUsableCredentials(planned); err != nil {
 			return err
 		}
 	}
-	if err := o.rules.checkPlan(planned); err != nil {
+	if err := flags.rules.checkPlan(planned); err != nil {
 		return err
 	}
-	if o.profile != nil {
-		if err := planned.CheckLag(o.profile); err != nil {
+	if flags.profile != nil {
+		if err := planned.CheckLag(flags.profile); err != nil {
 			return err
 		}
 	}
-	if o.record != "" {
-		return recorder.Check(planned.Client(), o.record)
+	if flags.record != "" {
+		return recorder.Check(planned.Client(), flags.record)
 	}
 	return nil
 }
 
 // Apply stores the settings that [operate.Prepare] does not know. Call it before the nodes start.
-func (o *Flags) Apply(ctx context.Context, c *operate.Cluster) error {
-	if err := o.rules.store(c); err != nil {
+func (flags *Flags) Apply(ctx context.Context, c *operate.Cluster) error {
+	if err := flags.rules.store(c); err != nil {
 		return err
 	}
-	for host, route := range o.routes {
+	for host, route := range flags.routes {
 		if err := route.Save(c.Dir.XKSRoutes(), host); err != nil {
 			return err
 		}
 	}
-	if err := setLag(ctx, c, o.profile); err != nil {
+	if err := setLag(ctx, c, flags.profile); err != nil {
 		return err
 	}
-	if o.record != "" {
-		return recorder.Request(c.Client(), o.record, recorder.DefaultMaxBytes)
+	if flags.record != "" {
+		return recorder.Request(c.Client(), flags.record, recorder.DefaultMaxBytes)
 	}
 	return nil
 }
 
 // Warnings explains the flags that cannot have their effect on the prepared cluster, and names the
 // alternatives. It includes the warnings about the identity file.
-func (o *Flags) Warnings(file *layout.Cluster) (warnings []string) {
-	warnings = identityWarnings(o.Identity)
+func (flags *Flags) Warnings(file *layout.Cluster) (warnings []string) {
+	warnings = identityWarnings(flags.Identity)
 	hasFollowers := slices.ContainsFunc(file.Regions, func(r layout.Region) bool { return len(r.Nodes) > 1 })
-	if !hasFollowers && !slices.Contains([]string{"", "default", "strong"}, o.Consistency) {
-		warnings = append(warnings, "--consistency "+o.Consistency+" has no effect, because a Region's only node "+
+	if !hasFollowers && !slices.Contains([]string{"", "default", "strong"}, flags.Consistency) {
+		warnings = append(warnings, "--consistency "+flags.Consistency+" has no effect, because a Region's only node "+
 			"is never behind: use --eventual-consistency for stale reads, or `meridian up --nodes 3`")
 	}
 	keepsAllEvents := file.History == nil || (file.History.Millis == 0 && file.History.Bytes == 0)
-	if o.Archive != "" && keepsAllEvents {
+	if flags.Archive != "" && keepsAllEvents {
 		warnings = append(warnings, "--event-archive has no effect until --keep-events limits the event log")
 	}
 	return warnings
@@ -86,9 +86,9 @@ func (o *Flags) Warnings(file *layout.Cluster) (warnings []string) {
 
 // Finish completes the start of a ready cluster. It waits until a requested recording has started,
 // and creates the keys of the seed file.
-func (o *Flags) Finish(ctx context.Context, c *operate.Cluster) error {
+func (flags *Flags) Finish(ctx context.Context, c *operate.Cluster) error {
 	r, err := recorder.Await(ctx, c.Client())
-	leftover := o.record == ""
+	leftover := flags.record == ""
 	switch {
 	case err != nil && leftover && ctx.Err() == nil:
 		c.Note("warning: the earlier recording does not continue: %v", err)
@@ -97,13 +97,13 @@ func (o *Flags) Finish(ctx context.Context, c *operate.Cluster) error {
 	case r.File != "":
 		c.Note("recording into %s; stop with `meridian record stop`", r.File)
 	}
-	if o.Seeds == nil {
+	if flags.Seeds == nil {
 		return nil
 	}
-	setSeedAccount(o.Seeds, c.Client().File.DropInAccount)
-	keys := *o.Seeds
+	setSeedAccount(flags.Seeds, c.Client().File.DropInAccount)
+	keys := *flags.Seeds
 	var release func()
-	if o.wasRunning {
+	if flags.wasRunning {
 		names := namesOf(&keys)
 		keys.OnExisting = names.release
 		release, err = holdNames(ctx, c, names)
@@ -147,7 +147,7 @@ func checkUsableCredentials(c *operate.Cluster) error {
 // setLag applies the --lag profile if p is not nil, then warns if replication is delayed or paused.
 func setLag(ctx context.Context, c *operate.Cluster, p *lagprofile.Profile) error {
 	if p != nil {
-		if err := c.UpdateReplicationSettings(ctx, func(d *replication.Settings) { d.Lag = *p }); err != nil {
+		if err := c.UpdateReplicationSettings(ctx, func(s *replication.Settings) { s.Lag = *p }); err != nil {
 			return err
 		}
 	}

@@ -24,8 +24,8 @@ import (
 
 // readCertificate validates the files of --tls-certificate and --tls-key and returns their absolute
 // paths. The gateway loads the files itself and reloads them when they change.
-func (o *Flags) readCertificate() (*layout.Certificate, error) {
-	file, key := o.certificate, o.key
+func (flags *Flags) readCertificate() (*layout.Certificate, error) {
+	file, key := flags.certificate, flags.key
 	if file == "" && key == "" {
 		return new(layout.Certificate), nil
 	}
@@ -37,10 +37,10 @@ func (o *Flags) readCertificate() (*layout.Certificate, error) {
 		return nil, fmt.Errorf("%w: --tls-certificate %s: %w", operate.ErrUsage, file, err)
 	}
 	c := &layout.Certificate{Names: pair.Leaf.DNSNames}
-	if c.File, err = o.gatewayPath(file); err != nil {
+	if c.File, err = flags.gatewayPath(file); err != nil {
 		return nil, fmt.Errorf("%w: --tls-certificate: %w", operate.ErrUsage, err)
 	}
-	if c.Key, err = o.gatewayPath(key); err != nil {
+	if c.Key, err = flags.gatewayPath(key); err != nil {
 		return nil, fmt.Errorf("%w: --tls-key: %w", operate.ErrUsage, err)
 	}
 	return c, nil
@@ -49,14 +49,14 @@ func (o *Flags) readCertificate() (*layout.Certificate, error) {
 // gatewayPath returns the path by which the gateway can read a file again. The name of a descriptor is resolved if
 // possible, because it is valid only in this process. Other symbolic links are kept, because a renewal may change
 // their targets.
-func (o *Flags) gatewayPath(name string) (string, error) {
+func (flags *Flags) gatewayPath(name string) (string, error) {
 	path, err := filepath.Abs(name)
 	if err != nil {
 		return "", err
 	}
 	if dir := filepath.Dir(path); dir == "/dev/fd" || dir == "/proc/self/fd" || path == "/dev/stdin" {
 		target, _ := filepath.EvalSymlinks(path) // empty for a pipe or a deleted file
-		if target != "" || !o.Exclusive {
+		if target != "" || !flags.Exclusive {
 			path = target
 		}
 	}
@@ -137,13 +137,13 @@ func readIdentity(path string) (*operate.Identity, error) {
 }
 
 // identityWarnings returns the warnings about an identity file, which may be nil.
-func identityWarnings(f *operate.Identity) (warnings []string) {
-	if f == nil {
+func identityWarnings(id *operate.Identity) (warnings []string) {
+	if id == nil {
 		return nil
 	}
-	d, _ := identity.Parse(f.Text) // it has been validated
+	d, _ := identity.Parse(id.Text) // it has been validated
 	for _, warning := range d.Warnings() {
-		warnings = append(warnings, escape.Sprintf("%s: %s", f.Path, warning))
+		warnings = append(warnings, escape.Sprintf("%s: %s", id.Path, warning))
 	}
 	return warnings
 }

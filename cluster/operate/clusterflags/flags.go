@@ -56,159 +56,161 @@ type Flags struct {
 }
 
 // Register adds the flags to f.
-func (o *Flags) Register(f *pflag.FlagSet) {
-	o.set = f
-	f.StringVar(&o.listen, "listen", "",
+func (flags *Flags) Register(f *pflag.FlagSet) {
+	flags.set = f
+	f.StringVar(&flags.listen, "listen", "",
 		"address on which to serve clients, as HOST or HOST:PORT; "+
 			"0.0.0.0 admits other machines (default "+operate.DefaultHost+")")
-	f.IntVar(&o.Port, "port", 0,
+	f.IntVar(&flags.Port, "port", 0,
 		fmt.Sprintf("port of the gateway; Regions and nodes use higher ports; "+
 			"0 picks free ones for a new cluster (default %d)", operate.DefaultPort))
-	f.StringSliceVar(&o.Regions, "regions", nil,
+	f.StringSliceVar(&flags.Regions, "regions", nil,
 		"Regions to run, in port order (default "+strings.Join(operate.DefaultRegions(), ",")+")")
-	f.StringVar(&o.Consistency, "consistency", "",
+	f.StringVar(&flags.Consistency, "consistency", "",
 		"consistency level for reads that do not specify one, with several nodes per Region: "+
 			"default, eventual, session, bounded=<ms>, strong, flapping[=<seed>]")
-	f.DurationVar(&o.window, "eventual-consistency", 0,
+	f.DurationVar(&flags.window, "eventual-consistency", 0,
 		"as at AWS, let requests see the earlier state for up to this long after a change; "+
 			"write the value with =, as in --eventual-consistency=5s")
 	f.Lookup("eventual-consistency").NoOptDefVal = eventual.DefaultWindow.String()
-	f.Uint64Var(&o.StaleReads.Seed, "eventual-consistency-seed", 0,
+	f.Uint64Var(&flags.StaleReads.Seed, "eventual-consistency-seed", 0,
 		"seed for the lag of each request under --eventual-consistency")
-	f.BoolVar(&o.StaleReads.Allow, "allow-stale-reads", false,
+	f.BoolVar(&flags.StaleReads.Allow, "allow-stale-reads", false,
 		"allow stale-read rules and eventual consistency on a persistent cluster until it is next started; "+
 			"implied by --eventual-consistency")
-	f.StringVar(&o.record, "record", "",
+	f.StringVar(&flags.record, "record", "",
 		"record every request through the gateway to this new file (see the record command)")
-	f.StringVar(&o.lag, "lag", "",
+	f.StringVar(&flags.lag, "lag", "",
 		"lag profile that delays cross-Region replication: "+strings.Join(lagprofile.Presets(), ", ")+
 			", or a file; persists across restarts")
-	f.StringVar(&o.Authorization, "authorization", "",
+	f.StringVar(&flags.Authorization, "authorization", "",
 		"authorization mode: enforce, or soft to log policy denials but allow the requests (default enforce)")
-	f.BoolVar(&o.explain, "explain", false,
+	f.BoolVar(&flags.explain, "explain", false,
 		"include authorization reasons in responses to requests with the header x-meridian-explain: 1")
-	f.StringVar(&o.GrantDelay, "grant-delay", "",
+	f.StringVar(&flags.GrantDelay, "grant-delay", "",
 		"delay, in Region time, before a new grant takes effect without its grant token; "+
 			"lag uses the lag profile (default lag)")
-	f.StringVar(&o.LogFormat, "log-format", "", "log format: text or json (default text)")
-	f.StringVar(&o.LogLevel, "log-level", "",
+	f.StringVar(&flags.LogFormat, "log-format", "", "log format: text or json (default text)")
+	f.StringVar(&flags.LogLevel, "log-level", "",
 		"log level: debug (logs every request), info, warn or error (default info for up, warn for serve)")
-	f.DurationVar(&o.ElectionTimeout, "election-timeout", 0,
+	f.DurationVar(&flags.ElectionTimeout, "election-timeout", 0,
 		fmt.Sprintf("Raft election timeout, up to %v; raise it if a busy machine causes elections; "+
 			"persists across restarts (default %v)", layout.MaxElectionTimeout, layout.MinElectionTimeout))
-	f.StringVar(&o.KeepEvents, "keep-events", "",
+	f.StringVar(&flags.KeepEvents, "keep-events", "",
 		"event log retention by age, size or both, such as 90d, 10GiB or 90d,10GiB; "+
 			"older records move to the archive (default forever)")
-	f.StringVar(&o.Archive, "event-archive", "",
+	f.StringVar(&flags.Archive, "event-archive", "",
 		"location of archived event log records: a directory or s3://BUCKET/PREFIX "+
 			"(default: archive in the data directory)")
-	f.StringVar(&o.BackupTo, "backup-to", "",
+	f.StringVar(&flags.BackupTo, "backup-to", "",
 		"enable scheduled, verified backups of all Regions to a directory or s3://BUCKET/PREFIX; "+
 			operate.NoBackups+" disables them")
-	f.StringVar(&o.BackupEvery, "backup-every", "", "interval between scheduled backups, such as 12h (default 1d)")
-	f.StringVar(&o.BackupKeep, "backup-keep", "", "retention period of scheduled backups, such as 90d (default 30d)")
-	f.StringVar(&o.BackupKeyring, "backup-keyring", "",
+	f.StringVar(&flags.BackupEvery, "backup-every", "", "interval between scheduled backups, such as 12h (default 1d)")
+	f.StringVar(&flags.BackupKeep, "backup-keep", "",
+		"retention period of scheduled backups, such as 90d (default 30d)")
+	f.StringVar(&flags.BackupKeyring, "backup-keyring", "",
 		"directory to copy the key rings to with each scheduled backup; keep it separate from the backups")
-	f.StringVar(&o.RootKey, "root-key", "", RootKeyUsage+" (default "+operate.RootInFile+")")
-	f.StringVar(&o.roots, "attestation-roots", "",
+	f.StringVar(&flags.RootKey, "root-key", "", RootKeyUsage+" (default "+operate.RootInFile+")")
+	f.StringVar(&flags.roots, "attestation-roots", "",
 		"PEM file of root certificates trusted for enclave attestation documents; copied to the data directory")
-	f.StringVar(&o.identityFile, "identity", "",
+	f.StringVar(&flags.identityFile, "identity", "",
 		"YAML file of accounts, users, roles, access keys and policies; copied to the data directory")
-	f.BoolVar(&o.public, "public-credentials", false,
+	f.BoolVar(&flags.public, "public-credentials", false,
 		"accept the access key \"test\" even when exposed to other machines; "+
 			"anyone who can connect gets root access to every account")
-	f.StringVar(&o.certificate, "tls-certificate", "",
+	f.StringVar(&flags.certificate, "tls-certificate", "",
 		"PEM file with the TLS server certificate and its chain; the path persists across restarts, and \"\" clears it")
-	f.StringVar(&o.key, "tls-key", "", "PEM file with the private key for --tls-certificate")
-	f.StringVar(&o.throttle, "throttle", "",
+	f.StringVar(&flags.key, "tls-key", "", "PEM file with the private key for --tls-certificate")
+	f.StringVar(&flags.throttle, "throttle", "",
 		"request quotas: aws, off or a YAML file; persists across restarts (default off)")
-	f.StringArrayVar(&o.proxies, "xks-endpoint-map", nil,
+	f.StringArrayVar(&flags.proxies, "xks-endpoint-map", nil,
 		"route an external key store's proxy host to an address, "+
 			"as HOST=ADDRESS or HOST=ADDRESS,CA.pem (repeatable); persists across restarts")
-	f.StringVar(&o.rules.path, "rules", "",
+	f.StringVar(&flags.rules.path, "rules", "",
 		"YAML file of fault rules to start with, which a reset and heal --all restore (see the rule command)")
-	f.StringVar(&o.seedFile, "seed-file", "",
+	f.StringVar(&flags.seedFile, "seed-file", "",
 		"YAML file of keys to create with fixed IDs; existing keys are not changed")
 }
 
-func (o *Flags) changed(name string) bool { return o.set != nil && o.set.Changed(name) }
+func (flags *Flags) changed(name string) bool { return flags.set != nil && flags.set.Changed(name) }
 
 // LoadAddress sets Listen, Port and AnyPort from --listen and --port. Load includes it.
-func (o *Flags) LoadAddress() error {
-	o.AnyPort = o.AnyPort || (o.changed("port") && o.Port == 0)
-	if !o.changed("listen") {
+func (flags *Flags) LoadAddress() error {
+	flags.AnyPort = flags.AnyPort || (flags.changed("port") && flags.Port == 0)
+	if !flags.changed("listen") {
 		return nil
 	}
 	invalid := fmt.Errorf("%w: invalid --listen %.80q: must be HOST or HOST:PORT, such as %s:%d",
-		operate.ErrUsage, o.listen, operate.DefaultHost, operate.DefaultPort)
-	host, text, err := net.SplitHostPort(o.listen)
+		operate.ErrUsage, flags.listen, operate.DefaultHost, operate.DefaultPort)
+	host, text, err := net.SplitHostPort(flags.listen)
 	if err != nil { // no port, so the value is a host
-		if _, err := strconv.Atoi(o.listen); err == nil { // a bare port number
+		if _, err := strconv.Atoi(flags.listen); err == nil { // a bare port number
 			return invalid
 		}
-		host = o.listen
+		host = flags.listen
 		if strings.ContainsAny(host, "[]") { // an IPv6 address, as in a URL
 			host, _, err = net.SplitHostPort(host + ":0")
 			if err != nil || host == "" {
 				return invalid
 			}
 		}
-		o.Listen = &host
+		flags.Listen = &host
 		return nil
 	}
 	port, err := strconv.Atoi(text)
 	if err != nil {
 		return invalid
 	}
-	if o.changed("port") && port != o.Port {
-		return fmt.Errorf("%w: --listen %s and --port %d name different ports", operate.ErrUsage, o.listen, o.Port)
+	if flags.changed("port") && port != flags.Port {
+		return fmt.Errorf("%w: --listen %s and --port %d name different ports",
+			operate.ErrUsage, flags.listen, flags.Port)
 	}
-	o.Listen = new(cmp.Or(host, "0.0.0.0"))
-	o.Port, o.AnyPort = port, port == 0
+	flags.Listen = new(cmp.Or(host, "0.0.0.0"))
+	flags.Port, flags.AnyPort = port, port == 0
 	return nil
 }
 
-// Load validates the parsed flags, reads the files that they name, and completes the cluster options in o.
-func (o *Flags) Load() (err error) {
-	if err := o.LoadAddress(); err != nil {
+// Load validates the parsed flags, reads the files that they name, and completes the cluster options in flags.
+func (flags *Flags) Load() (err error) {
+	if err := flags.LoadAddress(); err != nil {
 		return err
 	}
-	if err := o.loadConsistency(); err != nil {
+	if err := flags.loadConsistency(); err != nil {
 		return err
 	}
 	// These options stay nil unless their flag was given, which keeps the cluster's stored setting.
-	if o.changed("explain") {
-		o.Explain = &o.explain
+	if flags.changed("explain") {
+		flags.Explain = &flags.explain
 	}
-	if o.changed("public-credentials") {
-		o.PublicCredentials = &o.public
+	if flags.changed("public-credentials") {
+		flags.PublicCredentials = &flags.public
 	}
-	if o.changed("tls-certificate") || o.changed("tls-key") {
-		if o.Certificate, err = o.readCertificate(); err != nil {
+	if flags.changed("tls-certificate") || flags.changed("tls-key") {
+		if flags.Certificate, err = flags.readCertificate(); err != nil {
 			return err
 		}
 	}
-	if err := o.rejectZeroFlags(); err != nil { // such as --nodes 0, which would silently mean the default
+	if err := flags.rejectZeroFlags(); err != nil { // such as --nodes 0, which would silently mean the default
 		return err
 	}
-	if err := o.loadInputs(); err != nil {
+	if err := flags.loadInputs(); err != nil {
 		return err
 	}
-	o.CheckPlan = o.checkPlan // the remaining checks need the cluster's layout, so they run once that is known
+	flags.CheckPlan = flags.checkPlan // the remaining checks need the cluster's layout, so they run once that is known
 	return nil
 }
 
-// loadConsistency validates the flags for read consistency, and sets o.StaleReads from them.
-func (o *Flags) loadConsistency() error {
-	if _, err := region.ParseConsistency(o.Consistency); err != nil {
+// loadConsistency validates the flags for read consistency, and sets flags.StaleReads from them.
+func (flags *Flags) loadConsistency() error {
+	if _, err := region.ParseConsistency(flags.Consistency); err != nil {
 		return fmt.Errorf("%w: %w", operate.ErrUsage, err)
 	}
-	if err := (eventual.Settings{Window: o.window}).Validate(); err != nil {
+	if err := (eventual.Settings{Window: flags.window}).Validate(); err != nil {
 		return fmt.Errorf("%w: --eventual-consistency: %w", operate.ErrUsage, err)
 	}
-	if o.window > 0 {
-		o.StaleReads.Allow, o.StaleReads.WindowMillis = true, o.window.Milliseconds()
-	} else if o.changed("eventual-consistency-seed") && !o.StaleReads.Allow {
+	if flags.window > 0 {
+		flags.StaleReads.Allow, flags.StaleReads.WindowMillis = true, flags.window.Milliseconds()
+	} else if flags.changed("eventual-consistency-seed") && !flags.StaleReads.Allow {
 		return fmt.Errorf("%w: --eventual-consistency-seed requires --eventual-consistency", operate.ErrUsage)
 	}
 	return nil
@@ -216,69 +218,69 @@ func (o *Flags) loadConsistency() error {
 
 // loadInputs reads the inputs that the flags give as files or presets: attestation roots, identities, request
 // quotas, routes to external key stores (XKS), the replication lag profile, keys to create and fault rules.
-func (o *Flags) loadInputs() (err error) {
-	if o.AttestationRoots, err = readRoots(o.roots); err != nil {
+func (flags *Flags) loadInputs() (err error) {
+	if flags.AttestationRoots, err = readRoots(flags.roots); err != nil {
 		return err
 	}
-	if o.Identity, err = readIdentity(o.identityFile); err != nil {
+	if flags.Identity, err = readIdentity(flags.identityFile); err != nil {
 		return err
 	}
-	if o.Throttle, err = ReadThrottle(o.throttle); err != nil {
+	if flags.Throttle, err = ReadThrottle(flags.throttle); err != nil {
 		return err
 	}
-	o.routes = map[string]xks.Route{}
-	for _, text := range o.proxies {
+	flags.routes = map[string]xks.Route{}
+	for _, text := range flags.proxies {
 		host, route, err := xks.ParseRoute(text)
 		if err != nil {
 			return fmt.Errorf("%w: --xks-endpoint-map: %w", operate.ErrUsage, err)
 		}
-		o.routes[host] = route
+		flags.routes[host] = route
 	}
-	if o.lag != "" {
-		p, err := ReadProfile(o.lag)
+	if flags.lag != "" {
+		p, err := ReadProfile(flags.lag)
 		if err != nil {
 			return err
 		}
-		o.profile = &p
+		flags.profile = &p
 	}
-	if o.seedFile != "" {
-		if o.Seeds, err = ReadSeeds(o.seedFile); err != nil {
+	if flags.seedFile != "" {
+		if flags.Seeds, err = ReadSeeds(flags.seedFile); err != nil {
 			return err
 		}
 	}
-	return o.rules.load()
+	return flags.rules.load()
 }
 
 // checkRegions rejects rules and seeded keys that need a Region other than regions, and assigns a Region
 // to each seeded key that has none.
-func (o *Flags) checkRegions(regions []string) error {
-	err := o.rules.check(func(r *rules.Rule) error { return r.CheckRegions(regions, o.OnDemand) })
-	if err != nil || o.Seeds == nil {
+func (flags *Flags) checkRegions(regions []string) error {
+	err := flags.rules.check(func(r *rules.Rule) error { return r.CheckRegions(regions, flags.OnDemand) })
+	if err != nil || flags.Seeds == nil {
 		return err
 	}
-	setSeedRegion(o.Seeds, o.SeedRegion, regions)
-	assign := o.Seeds.AssignRegions
-	if o.OnDemand {
-		assign = o.Seeds.AssignAnyRegion
+	setSeedRegion(flags.Seeds, flags.SeedRegion, regions)
+	assign := flags.Seeds.AssignRegions
+	if flags.OnDemand {
+		assign = flags.Seeds.AssignAnyRegion
 	}
 	if err := assign(regions); err != nil {
-		return fmt.Errorf("%s: %w", strings.TrimSpace("--seed-file "+o.seedFile), err)
+		return fmt.Errorf("%s: %w", strings.TrimSpace("--seed-file "+flags.seedFile), err)
 	}
 	return nil
 }
 
 // rejectZeroFlags rejects flags that were explicitly set to zero or empty, which operate.Options
 // would silently treat as the default.
-func (o *Flags) rejectZeroFlags() error {
+func (flags *Flags) rejectZeroFlags() error {
 	for _, f := range []struct {
 		name    string
 		zero    bool
 		problem string
 	}{
-		{"regions", len(o.Regions) == 0, "must list at least one Region"},
-		{"nodes", o.Nodes == 0, fmt.Sprintf("0 is not between 1 and %d", layout.MaxNodes)},
+		{"regions", len(flags.Regions) == 0, "must list at least one Region"},
+		{"nodes", flags.Nodes == 0, fmt.Sprintf("0 is not between 1 and %d", layout.MaxNodes)},
 	} {
-		if f.zero && o.changed(f.name) {
+		if f.zero && flags.changed(f.name) {
 			return fmt.Errorf("%w: --%s %s", operate.ErrUsage, f.name, f.problem)
 		}
 	}

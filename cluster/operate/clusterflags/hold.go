@@ -20,9 +20,9 @@ const drainTimeout = 10 * time.Second
 // HoldClients makes the gateway, which may start later, hold client requests until release is called.
 // Call it before the cluster starts, so that no client can take a name that the file needs. It does nothing
 // without a seed file, or if the gateway is already serving clients; Finish then holds only some requests.
-func (o *Flags) HoldClients(c *operate.Cluster) (release func(), err error) {
-	o.wasRunning = process.Gateway(c.Dir).Alive()
-	if o.Seeds == nil || o.wasRunning {
+func (flags *Flags) HoldClients(c *operate.Cluster) (release func(), err error) {
+	flags.wasRunning = process.Gateway(c.Dir).Alive()
+	if flags.Seeds == nil || flags.wasRunning {
 		return func() {}, nil
 	}
 	return gate.Lock(c.Dir)

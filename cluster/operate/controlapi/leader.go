@@ -52,7 +52,7 @@ func getLeader(r request, _ none) (Leadership, error) {
 func isIsolated(node string, region *layout.Region, faults []fault.Rule) bool {
 	partitionedFrom := func(peer string) bool {
 		partition := fault.Rule{Kind: fault.Partition, A: node, B: peer}
-		return slices.ContainsFunc(faults, func(f fault.Rule) bool { return f.ID() == partition.ID() })
+		return slices.ContainsFunc(faults, func(r fault.Rule) bool { return r.ID() == partition.ID() })
 	}
 	reaches := func(n layout.Node) bool {
 		return n.Name != node && !partitionedFrom(n.Name) && !partitionedFrom(region.Name)

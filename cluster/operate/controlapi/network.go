@@ -151,7 +151,8 @@ func (s *Server) removeBetween(r request, a, b string, selected func(fault.Rule)
 				"node that has the role now", f.Kind, f.A, f.B, ends.Links[0][0], ends.Links[0][1])
 		}
 	}
-	return r.cluster.RemoveFaults(r.Context(), func(f fault.Rule) bool { return selected(f) && ends.Joins(f.A, f.B) })
+	matches := func(rule fault.Rule) bool { return selected(rule) && ends.Joins(rule.A, rule.B) }
+	return r.cluster.RemoveFaults(r.Context(), matches)
 }
 
 func (s *Server) addPartition(r request, p Partition) (Partition, error) {
@@ -179,7 +180,7 @@ func listPartitions(r request, _ none) (Partitions, error) {
 
 // removePartitions leaves the other faults on the same links active.
 func (s *Server) removePartitions(r request, _ none) (none, error) {
-	isPartition := func(f fault.Rule) bool { return f.Kind == fault.Partition }
+	isPartition := func(rule fault.Rule) bool { return rule.Kind == fault.Partition }
 	query := r.URL.Query()
 	if !query.Has("regions") {
 		return none{}, r.cluster.RemoveFaults(r.Context(), isPartition)

@@ -140,11 +140,11 @@ func labelAuditLog(d layout.NodeDir) error {
 
 // RootLock returns the key provider's lock, which encrypts new root keys, or nil if root keys are
 // stored in plain files.
-func RootLock(f *layout.Cluster) (*keyring.Lock, error) {
-	if f.RootKey == "" {
+func RootLock(c *layout.Cluster) (*keyring.Lock, error) {
+	if c.RootKey == "" {
 		return nil, nil
 	}
-	return rootlock.New(context.Background(), f.RootKey, rootlock.SecretsFromEnv())
+	return rootlock.New(context.Background(), c.RootKey, rootlock.SecretsFromEnv())
 }
 
 // OpenRing opens a node's key ring, taking any secrets needed to decrypt the root key from the

@@ -70,12 +70,12 @@ type onNoContent struct {
 }
 
 // WriteHeader implements http.ResponseWriter.
-func (w onNoContent) WriteHeader(status int) {
+func (c onNoContent) WriteHeader(status int) {
 	if status == http.StatusNoContent {
-		w.respond()
+		c.respond()
 		return
 	}
-	w.ResponseWriter.WriteHeader(status)
+	c.ResponseWriter.WriteHeader(status)
 }
 
 // serveFlociInit reports which stages have completed, under floci's lower-case names.

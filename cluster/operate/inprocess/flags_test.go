@@ -203,8 +203,8 @@ func TestFlagsTakeEffectOrWarn(t *testing.T) {
 // oneInterface is a network in which listening on all interfaces means listening on loopback.
 type oneInterface struct{ network.Network }
 
-func (n oneInterface) Listen(addr string) (net.Listener, error) {
-	return n.Network.Listen(strings.Replace(addr, "0.0.0.0", operate.DefaultHost, 1))
+func (o oneInterface) Listen(addr string) (net.Listener, error) {
+	return o.Network.Listen(strings.Replace(addr, "0.0.0.0", operate.DefaultHost, 1))
 }
 
 // writeFiles writes the files that flagCases name to the working directory.

@@ -540,14 +540,14 @@ func (c *Cluster) stop(names ...string) error {
 
 // removeComponent unregisters a stopped component and calls release. If several goroutines waited
 // for the same component, only the first call has an effect.
-func (c *Cluster) removeComponent(name string, p *component, release func() error) error {
+func (c *Cluster) removeComponent(name string, component *component, release func() error) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.components[name] != p {
+	if c.components[name] != component {
 		return nil
 	}
 	delete(c.components, name)
-	close(p.removed)
+	close(component.removed)
 	return release()
 }
 

@@ -131,7 +131,7 @@ func (c *ServeConfig) load() (err error) {
 		c.Note = func(string, ...any) {}
 	}
 	if c.RunNode == nil {
-		c.RunNode = RunNode(func(n *node.Config) { n.EagerLinks = c.EagerLinks })
+		c.RunNode = RunNode(func(config *node.Config) { config.EagerLinks = c.EagerLinks })
 	}
 	return nil
 }

@@ -56,7 +56,7 @@ func occupiedError(d layout.Dir) error {
 type retryableError struct{ error }
 
 // Unwrap returns the cause.
-func (l retryableError) Unwrap() error { return l.error }
+func (e retryableError) Unwrap() error { return e.error }
 
 // busyError marks a retryable join failure from a coordinator host that did respond.
 type busyError struct{ error }

@@ -347,19 +347,19 @@ func (s seeder) alias(ctx context.Context, region, keyID, name string) error {
 	return nil
 }
 
-// replica creates and configures replica x of k. It waits until the replica exists, because
+// replica creates and configures replica r of k. It waits until the replica exists, because
 // CreateAlias needs its target.
 //
 // A replica may start with a temporary setup policy, which allows the remaining steps and marks it as
 // unfinished until the last step replaces it. A replica from an earlier run gets all its settings if
 // it still has that policy, and otherwise only its missing aliases.
-func (s seeder) replica(ctx context.Context, k *Key, x *Replica) error {
-	request := *x.Replicate
+func (s seeder) replica(ctx context.Context, k *Key, r *Replica) error {
+	request := *r.Replicate
 	request.BypassPolicyLockoutSafetyCheck = new(true)
-	m := x.member()
-	onSetupPolicy := x.needsSetupPolicy(k)
+	m := r.member()
+	onSetupPolicy := r.needsSetupPolicy(k)
 	if onSetupPolicy {
-		request.Policy = s.setupPolicy(x.Region)
+		request.Policy = s.setupPolicy(r.Region)
 	}
 	err := s.call(ctx, k.Region, "ReplicateKey", &request, nil)
 	existed := client.IsAPIError(err, kmsapi.AlreadyExistsException)
@@ -367,22 +367,22 @@ func (s seeder) replica(ctx context.Context, k *Key, x *Replica) error {
 		return err
 	}
 	mayBeFinished := existed // its final policy may then deny the DescribeKey with which await polls
-	if err := s.replicas.await(ctx, s, k, x.Region, mayBeFinished); err != nil {
+	if err := s.replicas.await(ctx, s, k, r.Region, mayBeFinished); err != nil {
 		return err
 	}
 	if existed {
-		onSetupPolicy, err = s.hasSetupPolicy(ctx, x.Region, k.ID)
+		onSetupPolicy, err = s.hasSetupPolicy(ctx, r.Region, k.ID)
 		if err != nil {
 			return err
 		}
 	}
 	finished := existed && !onSetupPolicy
-	for _, name := range x.Aliases {
-		err := s.alias(ctx, x.Region, k.ID, name)
+	for _, name := range r.Aliases {
+		err := s.alias(ctx, r.Region, k.ID, name)
 		if finished && client.IsAPIError(err, kmsapi.AccessDeniedException) {
 			// The replica's final policy denies the alias. An error would abort the seeding of its primary,
 			// whose last steps are still to come, so only note it.
-			s.note("seed: line %d: the replica in %s is left as it is: %v", x.Line, x.Region, err)
+			s.note("seed: line %d: the replica in %s is left as it is: %v", r.Line, r.Region, err)
 			return nil
 		}
 		if err != nil {
@@ -390,7 +390,7 @@ func (s seeder) replica(ctx context.Context, k *Key, x *Replica) error {
 		}
 	}
 	if finished {
-		s.reportExisting(k, x.Region, x.Aliases)
+		s.reportExisting(k, r.Region, r.Aliases)
 		return nil
 	}
 	if err := s.activate(ctx, k, m, onSetupPolicy); err != nil { // imports any material and enables the replica

@@ -100,15 +100,15 @@ func (e *encoder) member(depth int, m member) {
 	}
 }
 
-func (e *encoder) grant(depth int, g *kmsapi.CreateGrantRequest) {
+func (e *encoder) grant(depth int, r *kmsapi.CreateGrantRequest) {
 	start := e.Len()
-	e.field(depth, "name", text(g.Name))
-	e.field(depth, "granteePrincipal", text(g.GranteePrincipal))
-	e.field(depth, "granteeServicePrincipal", text(g.GranteeServicePrincipal))
-	e.field(depth, "retiringPrincipal", text(g.RetiringPrincipal))
-	e.field(depth, "retiringServicePrincipal", text(g.RetiringServicePrincipal))
-	e.line(depth, "operations: %s", flowList(g.Operations))
-	if c := g.Constraints; c != nil {
+	e.field(depth, "name", text(r.Name))
+	e.field(depth, "granteePrincipal", text(r.GranteePrincipal))
+	e.field(depth, "granteeServicePrincipal", text(r.GranteeServicePrincipal))
+	e.field(depth, "retiringPrincipal", text(r.RetiringPrincipal))
+	e.field(depth, "retiringServicePrincipal", text(r.RetiringServicePrincipal))
+	e.line(depth, "operations: %s", flowList(r.Operations))
+	if c := r.Constraints; c != nil {
 		e.pairs(depth, "encryptionContextEquals", c.EncryptionContextEquals)
 		e.pairs(depth, "encryptionContextSubset", c.EncryptionContextSubset)
 		e.field(depth, "sourceArn", text(c.SourceArn))

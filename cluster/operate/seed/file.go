@@ -100,17 +100,17 @@ func (k *Key) member() member {
 	}
 }
 
-func (x *Replica) member() member {
+func (r *Replica) member() member {
 	return member{
-		region:          x.Region,
-		description:     x.Replicate.Description,
-		policy:          x.Replicate.Policy,
-		tags:            x.Replicate.Tags,
-		aliases:         x.Aliases,
-		grants:          x.Grants,
-		disabled:        x.Disabled,
-		pendingImport:   x.PendingImport,
-		pendingDeletion: x.pendingDeletion,
+		region:          r.Region,
+		description:     r.Replicate.Description,
+		policy:          r.Replicate.Policy,
+		tags:            r.Replicate.Tags,
+		aliases:         r.Aliases,
+		grants:          r.Grants,
+		disabled:        r.Disabled,
+		pendingImport:   r.PendingImport,
+		pendingDeletion: r.pendingDeletion,
 	}
 }
 

@@ -95,15 +95,15 @@ func (s *scanner) export(ctx context.Context, primitives primitive.Set) (*Export
 	return t, nil
 }
 
-func (t *Export) header(url string, regions []string) []byte {
+func (export *Export) header(url string, regions []string) []byte {
 	var e encoder
 	e.line(0, "# The keys of an account, read from %s in %s.", printable(url), strings.Join(regions, ", "))
 	e.line(0, "# The key IDs are the same, but the key material is new and cannot decrypt the account's ciphertexts.")
 	e.line(0, "# IAM policies are not included, although most key policies delegate to them.")
-	for _, line := range t.Omitted {
+	for _, line := range export.Omitted {
 		e.line(0, "# left out: %s", line)
 	}
-	for _, line := range t.Changed {
+	for _, line := range export.Changed {
 		e.line(0, "# changed: %s", line)
 	}
 	return e.Bytes()
@@ -111,15 +111,15 @@ func (t *Export) header(url string, regions []string) []byte {
 
 // verify checks that a cluster can load the generated file, and that parsing it yields the keys
 // encoded in body.
-func (t *Export) verify(body []byte, primitives primitive.Set) error {
-	if len(t.File) > MaxFileBytes || t.Keys > maxKeys || len(t.Regions) > layout.MaxRegions {
+func (export *Export) verify(body []byte, primitives primitive.Set) error {
+	if len(export.File) > MaxFileBytes || export.Keys > maxKeys || len(export.Regions) > layout.MaxRegions {
 		return fmt.Errorf("found %d keys in %d Regions (%d MiB), "+
 			"but a seed file holds at most %d keys in %d Regions (%d MiB): read fewer Regions",
-			t.Keys, len(t.Regions), len(t.File)>>20, maxKeys, layout.MaxRegions, MaxFileBytes>>20)
+			export.Keys, len(export.Regions), len(export.File)>>20, maxKeys, layout.MaxRegions, MaxFileBytes>>20)
 	}
-	parsed, err := Parse(t.File, primitives)
+	parsed, err := Parse(export.File, primitives)
 	if err == nil {
-		err = parsed.AssignRegions(t.Regions)
+		err = parsed.AssignRegions(export.Regions)
 	}
 	if err == nil && !bytes.Equal(encode(parsed.Keys), body) {
 		err = errors.New("a value changes when it is read back from the generated YAML")
@@ -203,16 +203,16 @@ func (s *scanner) choosePrimary(sources []*source) *source {
 	return first
 }
 
-func (x *source) asReplica() Replica {
+func (s *source) asReplica() Replica {
 	return Replica{
-		Region:        x.region,
-		Replicate:     &kmsapi.ReplicateKeyRequest{Description: x.description, Policy: x.policy, Tags: x.tags},
-		Aliases:       x.aliases,
-		Grants:        x.grants,
-		Disabled:      x.disabled,
-		PendingImport: x.pendingImport,
+		Region:        s.region,
+		Replicate:     &kmsapi.ReplicateKeyRequest{Description: s.description, Policy: s.policy, Tags: s.tags},
+		Aliases:       s.aliases,
+		Grants:        s.grants,
+		Disabled:      s.disabled,
+		PendingImport: s.pendingImport,
 
-		pendingDeletion: x.pendingDeletion,
+		pendingDeletion: s.pendingDeletion,
 	}
 }
 

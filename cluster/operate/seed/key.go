@@ -145,7 +145,7 @@ func (r *reader) add(k Key) {
 			r.FailAt(x.Line, "%v", err)
 		}
 	}
-	replicaPendingImport := slices.ContainsFunc(k.Replicas, func(x Replica) bool { return x.PendingImport })
+	replicaPendingImport := slices.ContainsFunc(k.Replicas, func(replica Replica) bool { return replica.PendingImport })
 	if (k.PendingImport || replicaPendingImport) && !k.External() {
 		r.FailAt(k.Line, "pendingImport requires origin: EXTERNAL")
 	}

@@ -31,8 +31,8 @@ type accepted struct {
 	Materials []string `json:"materials,omitempty"` // digests
 }
 
-func (a accepted) equal(b accepted) bool {
-	return slices.Equal(a.Settings, b.Settings) && slices.Equal(a.Materials, b.Materials)
+func (a accepted) equal(other accepted) bool {
+	return slices.Equal(a.Settings, other.Settings) && slices.Equal(a.Materials, other.Materials)
 }
 
 func readRecord(d layout.Dir) (record, error) {

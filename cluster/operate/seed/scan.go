@@ -124,59 +124,59 @@ func (s *scanner) omitIfUnreadable(name, region, setting string, err error) erro
 	return nil
 }
 
-// readKey reads a key's metadata and settings from the source account into x. Settings that a seed
+// readKey reads a key's metadata and settings from the source account into src. Settings that a seed
 // file cannot reproduce are reported as omitted or changed. Unreadable tags, grants or rotation
 // settings are omitted too, without failing the key.
-func (s *scanner) readKey(ctx context.Context, x *source, aliases []string) error {
+func (s *scanner) readKey(ctx context.Context, src *source, aliases []string) error {
 	var described struct{ KeyMetadata *kmsapi.KeyMetadata }
-	if err := keyscan.Get(ctx, s.Endpoint, x.region, x.id, "DescribeKey", &described); err != nil {
+	if err := keyscan.Get(ctx, s.Endpoint, src.region, src.id, "DescribeKey", &described); err != nil {
 		return err
 	}
 	m := described.KeyMetadata
 	if m == nil {
 		return endpoint.ErrNotKMS
 	}
-	if err := s.readMetadata(x, m); err != nil {
+	if err := s.readMetadata(src, m); err != nil {
 		return unsupported{err}
 	}
 	if text(m.KeyManager) == "AWS" { // its alias determines all its settings
-		x.managedAlias = s.managed[location{x.id, x.region}]
+		src.managedAlias = s.managed[location{src.id, src.region}]
 		create := keyengine.MakeManagedKey{
-			Account: x.to, Alias: x.managedAlias, KeyID: unusedKeyID, Material: placeholderMaterial,
+			Account: src.to, Alias: src.managedAlias, KeyID: unusedKeyID, Material: placeholderMaterial,
 		}
-		if _, err := keyengine.Decide(x.engine.view, x.engine.facts, create); err != nil {
+		if _, err := keyengine.Decide(src.engine.view, src.engine.facts, create); err != nil {
 			return unsupported{errors.New("it is the AWS managed key of a service that Meridian does not know")}
 		}
 		return nil
 	}
 	// A key without its policy is omitted, because the default policy would allow different requests.
-	if err := s.readPolicy(ctx, x); err != nil {
+	if err := s.readPolicy(ctx, src); err != nil {
 		return err
 	}
 	switch state := text(m.KeyState); state {
 	case keystate.Enabled, keystate.Disabled, keystate.PendingImport:
 	case keystate.PendingDeletion, keystate.PendingReplicaDeletion:
-		x.pendingDeletion = true
+		src.pendingDeletion = true
 	default:
-		s.changed.add(x.id, x.region, "the state %s becomes Enabled", state)
+		s.changed.add(src.id, src.region, "the state %s becomes Enabled", state)
 	}
 	if m.ValidTo != nil {
-		s.omitted.add(x.id, x.region, "expiry of the imported key material: seeded material does not expire")
+		s.omitted.add(src.id, src.region, "expiry of the imported key material: seeded material does not expire")
 	}
-	s.copyDescription(x, text(m.Description))
-	s.copyAliases(x, aliases)
-	if err := s.omitIfUnreadable(x.id, x.region, "tags: ", s.readTags(ctx, x)); err != nil {
+	s.copyDescription(src, text(m.Description))
+	s.copyAliases(src, aliases)
+	if err := s.omitIfUnreadable(src.id, src.region, "tags: ", s.readTags(ctx, src)); err != nil {
 		return err
 	}
-	if err := s.omitIfUnreadable(x.id, x.region, "grants: ", s.readGrants(ctx, x)); err != nil {
+	if err := s.omitIfUnreadable(src.id, src.region, "grants: ", s.readGrants(ctx, src)); err != nil {
 		return err
 	}
-	return s.omitIfUnreadable(x.id, x.region, "rotation: ", s.readRotation(ctx, x))
+	return s.omitIfUnreadable(src.id, src.region, "rotation: ", s.readRotation(ctx, src))
 }
 
-// omit lists a setting of x as omitted from the seed file, because of err.
-func (s *scanner) omit(x *source, setting string, err error) {
-	s.omitted.add(x.id, x.region, "%s: %v", setting, err)
+// omit lists a setting of src as omitted from the seed file, because of err.
+func (s *scanner) omit(src *source, setting string, err error) {
+	s.omitted.add(src.id, src.region, "%s: %v", setting, err)
 }
 
 func checkLimit(used, limit int) error {
@@ -186,155 +186,156 @@ func checkLimit(used, limit int) error {
 	return nil
 }
 
-func (s *scanner) copyDescription(x *source, description string) {
-	in := &kmsapi.UpdateKeyDescriptionRequest{KeyId: &x.id, Description: new(x.arns(description))}
-	if err := x.engine.try(in, keyengine.UpdateKeyDescription{Request: in}); err != nil {
-		s.omit(x, "description", err)
+func (s *scanner) copyDescription(src *source, description string) {
+	in := &kmsapi.UpdateKeyDescriptionRequest{KeyId: &src.id, Description: new(src.arns(description))}
+	if err := src.engine.try(in, keyengine.UpdateKeyDescription{Request: in}); err != nil {
+		s.omit(src, "description", err)
 		return
 	}
-	x.description = in.Description
+	src.description = in.Description
 }
 
-func (s *scanner) copyAliases(x *source, aliases []string) {
+func (s *scanner) copyAliases(src *source, aliases []string) {
 	for _, name := range aliases {
-		in := &kmsapi.CreateAliasRequest{AliasName: &name, TargetKeyId: &x.id}
-		err := cmp.Or(checkLimit(len(x.aliases), maxAliases), x.engine.try(in, keyengine.CreateAlias{Request: in}))
+		in := &kmsapi.CreateAliasRequest{AliasName: &name, TargetKeyId: &src.id}
+		err := cmp.Or(checkLimit(len(src.aliases), maxAliases), src.engine.try(in, keyengine.CreateAlias{Request: in}))
 		if err != nil {
-			s.omit(x, name, err)
+			s.omit(src, name, err)
 			continue
 		}
-		x.aliases = append(x.aliases, name)
+		src.aliases = append(src.aliases, name)
 	}
 }
 
-// readMetadata copies a key's multi-Region role, spec, usage, origin and state from m to x, or returns
-// why the key cannot be copied. It also prepares x for copying the other settings: x.translator
-// replaces the account ID in them, and x.engine tests in a dry run whether a cluster would accept
+// readMetadata copies a key's multi-Region role, spec, usage, origin and state from m to src, or returns
+// why the key cannot be copied. It also prepares src for copying the other settings: src.translator
+// replaces the account ID in them, and src.engine tests in a dry run whether a cluster would accept
 // them.
-func (s *scanner) readMetadata(x *source, m *kmsapi.KeyMetadata) (err error) {
+func (s *scanner) readMetadata(src *source, m *kmsapi.KeyMetadata) (err error) {
 	if c := m.MultiRegionConfiguration; c != nil {
-		x.replica = text(c.MultiRegionKeyType) == "REPLICA"
+		src.replica = text(c.MultiRegionKeyType) == "REPLICA"
 		if c.PrimaryKey != nil {
-			x.primaryRegion = text(c.PrimaryKey.Region)
+			src.primaryRegion = text(c.PrimaryKey.Region)
 		}
 		for _, replica := range c.ReplicaKeys {
-			x.replicaRegions = append(x.replicaRegions, text(replica.Region))
+			src.replicaRegions = append(src.replicaRegions, text(replica.Region))
 		}
 	}
 	state, account := text(m.KeyState), text(m.AWSAccountId)
 	switch {
 	case m.CustomKeyStoreId != nil:
 		return errors.New("it is in a key store")
-	case !arn.ValidKeyID(x.id):
+	case !arn.ValidKeyID(src.id):
 		return errors.New("its ID is neither a UUID nor mrk- and 32 hexadecimal digits")
 	case !arn.ValidAccount(account):
 		return fmt.Errorf("its account ID %.20q is not 12 digits", account)
 	}
-	x.translator = translator{partition: arn.PartitionOf(x.region), from: account, to: cmp.Or(s.account, account)}
-	// x.create becomes the key's CreateKey request. It leaves out what equals CreateKey's defaults.
-	x.create.MultiRegion = new(arn.IsMultiRegion(x.id))
+	src.translator = translator{partition: arn.PartitionOf(src.region), from: account, to: cmp.Or(s.account, account)}
+	// src.create becomes the key's CreateKey request. It leaves out what equals CreateKey's defaults.
+	src.create.MultiRegion = new(arn.IsMultiRegion(src.id))
 	if spec := cmp.Or(text(m.KeySpec), text(m.CustomerMasterKeySpec)); spec != keyspec.SymmetricDefault {
-		x.create.KeySpec, x.create.KeyUsage = optional[kmsapi.KeySpec](spec), m.KeyUsage
+		src.create.KeySpec, src.create.KeyUsage = optional[kmsapi.KeySpec](spec), m.KeyUsage
 	}
 	if text(m.Origin) == "EXTERNAL" {
-		x.create.Origin, x.pendingImport = m.Origin, state == keystate.PendingImport
+		src.create.Origin, src.pendingImport = m.Origin, state == keystate.PendingImport
 	}
-	x.disabled = state == keystate.Disabled
-	x.engine, err = newDryRun(x.region, x.to, x.id, x.create)
+	src.disabled = state == keystate.Disabled
+	src.engine, err = newDryRun(src.region, src.to, src.id, src.create)
 	return err
 }
 
-func (s *scanner) readPolicy(ctx context.Context, x *source) error {
+func (s *scanner) readPolicy(ctx context.Context, src *source) error {
 	var out kmsapi.GetKeyPolicyResponse
-	err := keyscan.Get(ctx, s.Endpoint, x.region, x.id, "GetKeyPolicy", &out)
+	err := keyscan.Get(ctx, s.Endpoint, src.region, src.id, "GetKeyPolicy", &out)
 	if err != nil || text(out.Policy) == "" {
 		return err
 	}
-	document, deleted := x.keyPolicy(text(out.Policy))
+	document, deleted := src.keyPolicy(text(out.Policy))
 	if document == nil {
 		return nil
 	}
-	in := &kmsapi.PutKeyPolicyRequest{KeyId: &x.id, Policy: document}
-	if err := x.engine.try(in, keyengine.PutKeyPolicy{Request: in}); err != nil {
+	in := &kmsapi.PutKeyPolicyRequest{KeyId: &src.id, Policy: document}
+	if err := src.engine.try(in, keyengine.PutKeyPolicy{Request: in}); err != nil {
 		return unsupported{fmt.Errorf("its policy would be rejected: %w", err)}
 	}
 	for _, id := range deleted {
-		s.changed.add(x.id, x.region, "the policy names the deleted principal %s, which becomes a placeholder user", id)
+		s.changed.add(src.id, src.region,
+			"the policy names the deleted principal %s, which becomes a placeholder user", id)
 	}
-	x.policy = document
+	src.policy = document
 	return nil
 }
 
-func (s *scanner) readTags(ctx context.Context, x *source) error {
-	tags, err := keyscan.List[kmsapi.Tag](ctx, s.Endpoint, x.region, x.id, "ListResourceTags", "Tags")
+func (s *scanner) readTags(ctx context.Context, src *source) error {
+	tags, err := keyscan.List[kmsapi.Tag](ctx, s.Endpoint, src.region, src.id, "ListResourceTags", "Tags")
 	if err != nil {
 		return err
 	}
 	for _, tag := range tags {
-		tag.TagValue = new(x.arns(text(tag.TagValue)))
-		in := &kmsapi.TagResourceRequest{KeyId: &x.id, Tags: []kmsapi.Tag{tag}}
-		err := cmp.Or(checkLimit(len(x.tags), maxTags), x.engine.try(in, keyengine.TagResource{Request: in}))
+		tag.TagValue = new(src.arns(text(tag.TagValue)))
+		in := &kmsapi.TagResourceRequest{KeyId: &src.id, Tags: []kmsapi.Tag{tag}}
+		err := cmp.Or(checkLimit(len(src.tags), maxTags), src.engine.try(in, keyengine.TagResource{Request: in}))
 		if err != nil {
-			s.omit(x, fmt.Sprintf("tag %q", text(tag.TagKey)), err)
+			s.omit(src, fmt.Sprintf("tag %q", text(tag.TagKey)), err)
 			continue
 		}
-		x.tags = append(x.tags, tag)
+		src.tags = append(src.tags, tag)
 	}
 	return nil
 }
 
-// readGrants copies the grants of x that a cluster would accept, and reports the others as omitted.
-func (s *scanner) readGrants(ctx context.Context, x *source) error {
-	grants, err := keyscan.List[kmsapi.GrantListEntry](ctx, s.Endpoint, x.region, x.id, "ListGrants", "Grants")
+// readGrants copies the grants of src that a cluster would accept, and reports the others as omitted.
+func (s *scanner) readGrants(ctx context.Context, src *source) error {
+	grants, err := keyscan.List[kmsapi.GrantListEntry](ctx, s.Endpoint, src.region, src.id, "ListGrants", "Grants")
 	if err != nil {
 		return err
 	}
 	// try checks the grant limit and runs CreateGrant as a dry run, with a placeholder grant ID.
 	try := func(in *kmsapi.CreateGrantRequest) error {
-		in.KeyId = &x.id
+		in.KeyId = &src.id
 		create := keyengine.CreateGrant{Request: in, GrantID: strings.Repeat("0", 64)}
-		return cmp.Or(checkLimit(len(x.grants), maxGrants), x.engine.try(in, create))
+		return cmp.Or(checkLimit(len(src.grants), maxGrants), src.engine.try(in, create))
 	}
 	for i := range grants {
-		in := x.grant(&grants[i])
+		in := src.grant(&grants[i])
 		err := try(in)
 		// If the grant is rejected, try it without its retiring principal, which may be a name that
 		// no caller can have, such as "AWS Internal".
 		if retiring := in.RetiringPrincipal; err != nil && retiring != nil {
 			in.RetiringPrincipal = nil
 			if try(in) == nil {
-				s.changed.add(x.id, x.region,
+				s.changed.add(src.id, src.region,
 					"the grant for %s loses its retiring principal %q, which CreateGrant rejects",
 					grantee(in), *retiring)
 				err = nil
 			}
 		}
 		if err != nil {
-			s.omit(x, "grant for "+grantee(in), err)
+			s.omit(src, "grant for "+grantee(in), err)
 			continue
 		}
-		x.grants = append(x.grants, in)
+		src.grants = append(src.grants, in)
 	}
 	return nil
 }
 
-func (s *scanner) readRotation(ctx context.Context, x *source) error {
-	if x.create.KeySpec != nil || x.create.Origin != nil { // only generated symmetric keys rotate automatically
+func (s *scanner) readRotation(ctx context.Context, src *source) error {
+	if src.create.KeySpec != nil || src.create.Origin != nil { // only generated symmetric keys rotate automatically
 		return nil
 	}
 	var out kmsapi.GetKeyRotationStatusResponse
-	if err := keyscan.Get(ctx, s.Endpoint, x.region, x.id, "GetKeyRotationStatus", &out); err != nil {
+	if err := keyscan.Get(ctx, s.Endpoint, src.region, src.id, "GetKeyRotationStatus", &out); err != nil {
 		return err
 	}
 	if out.KeyRotationEnabled == nil || !*out.KeyRotationEnabled {
 		return nil
 	}
 	days := cmp.Or(out.RotationPeriodInDays, new(int32(365)))
-	in := &kmsapi.EnableKeyRotationRequest{KeyId: &x.id, RotationPeriodInDays: days}
-	if err := x.engine.try(in, keyengine.EnableKeyRotation{Request: in}); err != nil {
-		s.omit(x, "rotation", err)
+	in := &kmsapi.EnableKeyRotationRequest{KeyId: &src.id, RotationPeriodInDays: days}
+	if err := src.engine.try(in, keyengine.EnableKeyRotation{Request: in}); err != nil {
+		s.omit(src, "rotation", err)
 		return nil
 	}
-	x.rotationDays = *days
+	src.rotationDays = *days
 	return nil
 }

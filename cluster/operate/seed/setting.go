@@ -132,12 +132,12 @@ func (m member) state() string {
 	return keystate.Enabled
 }
 
-func canonicalGrant(g *kmsapi.CreateGrantRequest) string {
-	retiring := cmp.Or(text(g.RetiringPrincipal), text(g.RetiringServicePrincipal))
-	operations := slices.Compact(slices.Sorted(slices.Values(g.Operations)))
-	c := cmp.Or(g.Constraints, new(kmsapi.GrantConstraints))
+func canonicalGrant(r *kmsapi.CreateGrantRequest) string {
+	retiring := cmp.Or(text(r.RetiringPrincipal), text(r.RetiringServicePrincipal))
+	operations := slices.Compact(slices.Sorted(slices.Values(r.Operations)))
+	c := cmp.Or(r.Constraints, new(kmsapi.GrantConstraints))
 	// %q prints a map in the order of its keys, and a nil map like an empty one.
-	return fmt.Sprintf("%q %q %q %q %q %q %q", text(g.Name), grantee(g), retiring, operations,
+	return fmt.Sprintf("%q %q %q %q %q %q %q", text(r.Name), grantee(r), retiring, operations,
 		c.EncryptionContextEquals, c.EncryptionContextSubset, text(c.SourceArn))
 }
 

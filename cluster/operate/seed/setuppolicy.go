@@ -44,11 +44,11 @@ func (k *Key) needsSetupPolicy() bool {
 
 // needsSetupPolicy is like [Key.needsSetupPolicy] for a replica of k. A replica's own policy might
 // also deny waiting for it.
-func (x *Replica) needsSetupPolicy(k *Key) bool {
-	if x.Replicate.Policy == nil {
-		return len(x.Grants) > 0 || x.Disabled || x.pendingDeletion || (k.External() && k.Material != nil)
+func (r *Replica) needsSetupPolicy(k *Key) bool {
+	if r.Replicate.Policy == nil {
+		return len(r.Grants) > 0 || r.Disabled || r.pendingDeletion || (k.External() && k.Material != nil)
 	}
-	return validPolicy(x.Replicate.Policy)
+	return validPolicy(r.Replicate.Policy)
 }
 
 // validPolicy reports whether text is a key policy. A malformed policy is sent with the request that

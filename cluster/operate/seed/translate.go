@@ -72,8 +72,8 @@ func (t translator) context(pairs map[string]string) map[string]string {
 	return translated
 }
 
-func grantee(g *kmsapi.CreateGrantRequest) string {
-	return cmp.Or(text(g.GranteePrincipal), text(g.GranteeServicePrincipal))
+func grantee(r *kmsapi.CreateGrantRequest) string {
+	return cmp.Or(text(r.GranteePrincipal), text(r.GranteeServicePrincipal))
 }
 
 // text returns an optional string of the API, or "" if it is absent.

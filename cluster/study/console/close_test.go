@@ -18,12 +18,12 @@ import (
 // startRecorder is a process.NodeRunner that records which nodes it is asked to start.
 type startRecorder struct{ started []string }
 
-func (k *startRecorder) StartNode(_ context.Context, name string) error {
-	k.started = append(k.started, name)
+func (r *startRecorder) StartNode(_ context.Context, name string) error {
+	r.started = append(r.started, name)
 	return nil
 }
 
-func (k *startRecorder) EndNode(context.Context, string, bool) error { return nil }
+func (r *startRecorder) EndNode(context.Context, string, bool) error { return nil }
 
 // playFaults returns a console whose lesson has injected a partition, killed a node, and waits for the viewer.
 func playFaults(t *testing.T) (*console, *client.Client, *startRecorder) {

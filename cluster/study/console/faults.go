@@ -109,20 +109,20 @@ func (lc *liveCluster) PastFaults(ctx context.Context) (faults []page.PastFault,
 
 // addFaults copies the fault log's entries to history, the console's list of recent events. A fault gets one
 // line when it begins and one when it ends, and an operator action a single line. It is called repeatedly with
-// the whole log, so r.faults remembers which lines were added. A fault that names no Region affects all regions.
-func (r *historyTail) addFaults(
+// the whole log, so t.faults remembers which lines were added. A fault that names no Region affects all regions.
+func (t *historyTail) addFaults(
 	history *page.History, entries []faultlog.Entry, regions []string, clock faultlog.RegionClock,
 ) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if history != r.history { // the history was replaced since the caller got it
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if history != t.history { // the history was replaced since the caller got it
 		return
 	}
-	// added becomes the next r.faults. Both maps have an entry's number (Seq) as a key once the line for its
+	// added becomes the next t.faults. Both maps have an entry's number (Seq) as a key once the line for its
 	// beginning was added, with the value true once it needs no further line.
 	added := map[uint64]bool{}
 	for i, e := range entries {
-		endAdded, beginAdded := r.faults[e.Seq]
+		endAdded, beginAdded := t.faults[e.Seq]
 		added[e.Seq] = !e.Active()
 		if endAdded || faultlog.PartOfRegionFault(entries, i) { // a Region's outage is shown once, not per node
 			continue
@@ -159,7 +159,7 @@ func (r *historyTail) addFaults(
 			add(page.OutageEnded, e.End, end)
 		}
 	}
-	r.faults = added
+	t.faults = added
 }
 
 // withoutFaults returns s without the outages that the active entries account for.

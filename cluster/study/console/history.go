@@ -52,39 +52,39 @@ func dataIdentity(file *layout.Cluster) string {
 // event and audit logs into it until ctx is canceled or follow has not been called for idleTimeout. It starts
 // a new history if the logs were replaced, because an entry links to the state at its time, which a recovery can
 // lose too.
-func (r *historyTail) follow(ctx context.Context, c *client.Client) (*page.History, error) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
+func (t *historyTail) follow(ctx context.Context, c *client.Client) (*page.History, error) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
 	logs := logIdentity(c.File) // changes when a Region is added, restored or reset
 	tailing := false
-	if r.idleTimer != nil {
-		tailing = r.idleTimer.Reset(idleTimeout) // false if the timer has fired and stopped the tailing
+	if t.idleTimer != nil {
+		tailing = t.idleTimer.Reset(idleTimeout) // false if the timer has fired and stopped the tailing
 	}
-	if !tailing || logs != r.logs {
-		r.restart(ctx, c)
-		r.logs = logs
+	if !tailing || logs != t.logs {
+		t.restart(ctx, c)
+		t.logs = logs
 	}
-	return r.history, nil
+	return t.history, nil
 }
 
 // restart stops any tailing, and starts to tail all Regions' audit and event logs into a new history. That
-// continues in the background until ctx is canceled, r.idleTimer fires or the event stream ends. The caller
-// holds r.mu.
-func (r *historyTail) restart(ctx context.Context, c *client.Client) {
-	if r.idleTimer != nil { // nil before the first start
-		r.idleTimer.Stop()
-		r.stop()
+// continues in the background until ctx is canceled, t.idleTimer fires or the event stream ends. The caller
+// holds t.mu.
+func (t *historyTail) restart(ctx context.Context, c *client.Client) {
+	if t.idleTimer != nil { // nil before the first start
+		t.idleTimer.Stop()
+		t.stop()
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	history := page.NewHistory(maxRecent)
 	history.Source = dataIdentity(c.File)
-	r.faults = nil // the new history has no lines about faults yet
-	r.history = history
-	r.stop = cancel
-	r.idleTimer = time.AfterFunc(idleTimeout, cancel)
+	t.faults = nil // the new history has no lines about faults yet
+	t.history = history
+	t.stop = cancel
+	t.idleTimer = time.AfterFunc(idleTimeout, cancel)
 	go func() {
-		_ = withoutNotes(c).Audit(ctx, client.AuditQuery{Follow: true, Failed: true}, func(a *audit.Record) error {
-			history.AddRejected(a)
+		_ = withoutNotes(c).Audit(ctx, client.AuditQuery{Follow: true, Failed: true}, func(r *audit.Record) error {
+			history.AddRejected(r)
 			return ctx.Err()
 		}) // runs until ctx is canceled
 	}()

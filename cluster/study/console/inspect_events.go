@@ -303,10 +303,10 @@ func (s *linkStates) resolve(m message) *message {
 
 // partitioned reports whether an injected partition blocks all messages from one Region or node to another.
 func partitioned(faults []fault.Rule, from, to string) bool {
-	return slices.ContainsFunc(faults, func(f fault.Rule) bool {
-		forward := layout.Covers(f.A, from) && layout.Covers(f.B, to)
-		backward := layout.Covers(f.A, to) && layout.Covers(f.B, from) && !f.OneWay
-		return f.Kind == fault.Partition && (forward || backward)
+	return slices.ContainsFunc(faults, func(r fault.Rule) bool {
+		forward := layout.Covers(r.A, from) && layout.Covers(r.B, to)
+		backward := layout.Covers(r.A, to) && layout.Covers(r.B, from) && !r.OneWay
+		return r.Kind == fault.Partition && (forward || backward)
 	})
 }
 
@@ -361,12 +361,12 @@ func (ec *eventCache) listEvents(r inspectRequest) (any, error) {
 		return nil, err
 	}
 
-	return ec.snapshot(r, func(x *eventIndex, links *linkStates, gaps []string) any {
+	return ec.snapshot(r, func(ei *eventIndex, links *linkStates, gaps []string) any {
 		list := newListPage[*indexedEvent](r.page)
 		effects := timeline.NewConsequences(cause)
-		order := slices.Backward(x.events)
+		order := slices.Backward(ei.events)
 		if cause != "" {
-			order = slices.All(x.events)
+			order = slices.All(ei.events)
 		}
 		listed := map[string]*indexedCommand{} // for brief, the last command listed of each Region
 		for _, e := range order {
@@ -424,8 +424,8 @@ func (ec *eventCache) getRecord(r inspectRequest) (any, error) {
 	}
 	// The index has each event's description, cause and messages, but not its payload, so combine the
 	// two. e.I is the event's position in its record.
-	return ec.snapshot(r, func(x *eventIndex, links *linkStates, _ []string) any {
-		for _, e := range x.events {
+	return ec.snapshot(r, func(ei *eventIndex, links *linkStates, _ []string) any {
+		for _, e := range ei.events {
 			if e.Seq == seq && e.Region == region.Name && e.I < len(events) {
 				payload := events[e.I].Data
 				events[e.I] = links.resolveEvent(e)

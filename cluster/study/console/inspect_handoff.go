@@ -16,7 +16,7 @@ const (
 
 // markHandoff labels the message of e that advances a handoff, if it has sent one. before is the key record that
 // the Region had before e.
-func (x *eventIndex) markHandoff(e *indexedEvent, data *logevent.Data, before knownRecord) {
+func (ei *eventIndex) markHandoff(e *indexedEvent, data *logevent.Data, before knownRecord) {
 	mark := func(step, to string) {
 		for _, m := range e.Sends {
 			if m.To == to {
@@ -29,31 +29,31 @@ func (x *eventIndex) markHandoff(e *indexedEvent, data *logevent.Data, before kn
 	case logevent.HandoffBegun:
 		mark(handoffProposal, data.HandoffTarget())
 	case logevent.Frozen:
-		x.frozenAt[member] = e.Seq
+		ei.frozenAt[member] = e.Seq
 	case logevent.StatusAdvanced:
-		if x.frozenAt[member] == e.Seq {
+		if ei.frozenAt[member] == e.Seq {
 			mark(handoffConsent, before.primary)
 		}
 	case logevent.PrimaryRelinquished:
-		mark(handoffOffer, x.records[member].primary)
+		mark(handoffOffer, ei.records[member].primary)
 	case logevent.PrimaryTaken:
 		if before.from != nil { // the sender of the offer
 			mark(handoffCompletion, before.from.Region)
 		}
 	case logevent.HandoffAborted, logevent.PrimaryForced:
-		x.unmarkHandoff(e, data.Record)
+		ei.unmarkHandoff(e, data.Record)
 	}
 }
 
 // unmarkHandoff removes the labels of a handoff that e has cut short, although its messages may still be pending.
-func (x *eventIndex) unmarkHandoff(e *indexedEvent, record *logevent.Record) {
+func (ei *eventIndex) unmarkHandoff(e *indexedEvent, record *logevent.Record) {
 	if record == nil {
 		return
 	}
 	for _, peer := range record.Members {
 		for _, kind := range []string{"record", "status"} {
-			sent := x.streams[messageStream{e.Region, peer.Region, e.Key, kind}]
-			received := x.streams[messageStream{peer.Region, e.Region, e.Key, kind}]
+			sent := ei.streams[messageStream{e.Region, peer.Region, e.Key, kind}]
+			received := ei.streams[messageStream{peer.Region, e.Region, e.Key, kind}]
 			for _, m := range slices.Concat(sent, received) {
 				m.Handoff = ""
 			}

@@ -142,7 +142,7 @@ func newEventIndex() *eventIndex {
 // Regions do not store messages, so add infers them. A Region that writes a key record (a multi-Region
 // key's shared state) sends it to the key's other Regions, and a replica reports each new status to the
 // primary.
-func (x *eventIndex) add(entry timeline.Entry) {
+func (ei *eventIndex) add(entry timeline.Entry) {
 	if entry.Hidden {
 		return
 	}
@@ -150,35 +150,35 @@ func (x *eventIndex) add(entry timeline.Entry) {
 	e := &indexedEvent{Entry: entry}
 	e.Data = nil
 	e.Clock = nil
-	x.events = append(x.events, e)
-	command := x.commands.Add(&entry)
+	ei.events = append(ei.events, e)
+	command := ei.commands.Add(&entry)
 	if command != nil {
-		x.setCommand(command)
+		ei.setCommand(command)
 	}
-	e.Sentence = x.narrator.Event(&entry) // may change entry.From, but not e's copy
+	e.Sentence = ei.narrator.Event(&entry) // may change entry.From, but not e's copy
 	keyInRegion := regionKey{e.Region, e.Key}
 	id := raftEntryID{e.Index, e.Term}
-	x.entries[regionSeq{e.Region, e.Seq}] = id
+	ei.entries[regionSeq{e.Region, e.Seq}] = id
 	ref := &eventRef{Region: e.Region, Seq: e.Seq, I: e.I, Time: e.Time, raftEntryID: id}
 	if e.From != nil {
-		e.FromIndex = x.entries[regionSeq{e.From.Region, e.From.Seq}].Index
+		e.FromIndex = ei.entries[regionSeq{e.From.Region, e.From.Seq}].Index
 	}
 
 	byUpdate := e.From != nil && e.From.Message != logevent.KeyMaterialMessage
 	if byUpdate {
-		x.deliver(e, ref)
+		ei.deliver(e, ref)
 	} else if e.RequestID == "" && e.Key != "" { // without a message or request, use the key's previous event
-		e.Follows = x.previous[keyInRegion]
+		e.Follows = ei.previous[keyInRegion]
 	}
-	x.previous[keyInRegion] = ref
-	x.trackMaterial(e, &data, ref)
+	ei.previous[keyInRegion] = ref
+	ei.trackMaterial(e, &data, ref)
 
-	before := x.records[keyInRegion]
+	before := ei.records[keyInRegion]
 	primary := before.primary
 	isReplica := primary != "" && primary != e.Region
 	switch record := data.Record; {
 	case record != nil:
-		x.records[keyInRegion] = knownRecord{
+		ei.records[keyInRegion] = knownRecord{
 			version:   record.Version,
 			primary:   record.Primary,
 			materials: len(record.Materials),
@@ -191,20 +191,20 @@ func (x *eventIndex) add(entry timeline.Entry) {
 			if !writtenHere || m.Region == e.Region || m.Gone {
 				continue
 			}
-			e.Sends = append(e.Sends, x.send(e.Region, m.Region, e.Key, "record "+record.Version, ref))
+			e.Sends = append(e.Sends, ei.send(e.Region, m.Region, e.Key, "record "+record.Version, ref))
 			if addsMaterial {
-				x.sendRotatedMaterial(e, m.Region, ref)
+				ei.sendRotatedMaterial(e, m.Region, ref)
 			}
 		}
 	case data.Type == logevent.StatusAdvanced && isReplica:
 		name := "status" + strings.TrimPrefix(e.Text, e.Type) // such as "status 3"
-		e.Sends = append(e.Sends, x.send(e.Region, primary, e.Key, name, ref))
+		e.Sends = append(e.Sends, ei.send(e.Region, primary, e.Key, name, ref))
 	}
-	x.markHandoff(e, &data, before)
+	ei.markHandoff(e, &data, before)
 }
 
 // setCommand gives c's heading to its events, which are the newest of their Region.
-func (x *eventIndex) setCommand(c *plain.Command) {
+func (ei *eventIndex) setCommand(c *plain.Command) {
 	command := &indexedCommand{
 		I:         c.Events[0].I,
 		Heading:   c.Heading.FullText(),
@@ -214,7 +214,7 @@ func (x *eventIndex) setCommand(c *plain.Command) {
 		newState:  c.NewState,
 		title:     c.Title,
 	}
-	for _, e := range slices.Backward(x.events) {
+	for _, e := range slices.Backward(ei.events) {
 		if e.Region != c.Heading.Region {
 			continue
 		}
@@ -229,11 +229,11 @@ func (x *eventIndex) setCommand(c *plain.Command) {
 }
 
 // refOf returns the position of the event that sent a message, or nil if that event is not indexed.
-func (x *eventIndex) refOf(from *timeline.Origin) *eventRef {
+func (ei *eventIndex) refOf(from *timeline.Origin) *eventRef {
 	if from.Seq == 0 {
 		return nil
 	}
-	id := x.entries[regionSeq{from.Region, from.Seq}]
+	id := ei.entries[regionSeq{from.Region, from.Seq}]
 	return &eventRef{Region: from.Region, Seq: from.Seq, I: from.I, Time: from.Time, raftEntryID: id}
 }
 
@@ -250,21 +250,21 @@ func streamOf(from, to, key, name string) messageStream {
 	return messageStream{from, to, key, messageKind(name)}
 }
 
-func (x *eventIndex) send(from, to, key, name string, sent *eventRef) *message {
+func (ei *eventIndex) send(from, to, key, name string, sent *eventRef) *message {
 	m := &message{From: from, To: to, Key: key, Name: name, Kind: messageKind(name), State: messagePending, Sent: sent}
 	stream := streamOf(from, to, key, name)
-	x.messages = append(x.messages, m)
-	x.streams[stream] = append(x.streams[stream], m)
+	ei.messages = append(ei.messages, m)
+	ei.streams[stream] = append(ei.streams[stream], m)
 	return m
 }
 
 // deliver marks the message that caused e as delivered, and the older pending messages of its
 // stream as superseded.
-func (x *eventIndex) deliver(e *indexedEvent, received *eventRef) {
+func (ei *eventIndex) deliver(e *indexedEvent, received *eventRef) {
 	from := e.From
 	stream := streamOf(from.Region, e.Region, e.Key, from.Message)
 	var m *message
-	for _, earlier := range slices.Backward(x.streams[stream]) {
+	for _, earlier := range slices.Backward(ei.streams[stream]) {
 		switch {
 		case m == nil && earlier.Name == from.Message:
 			m = earlier
@@ -273,7 +273,7 @@ func (x *eventIndex) deliver(e *indexedEvent, received *eventRef) {
 		}
 	}
 	if m == nil { // sent before the indexed range, or to a Region that left the key
-		m = x.send(from.Region, e.Region, e.Key, from.Message, x.refOf(from))
+		m = ei.send(from.Region, e.Region, e.Key, from.Message, ei.refOf(from))
 	}
 	if m.Received == nil {
 		m.State = messageDelivered

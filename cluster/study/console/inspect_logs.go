@@ -149,9 +149,9 @@ func (w *logWatcher) getLogs(r inspectRequest) (raftLogs, error) {
 	next.ElectionTimeoutMillis = r.cluster.File.ElectionTimeoutMillis
 	next.LessonStart = w.lessonStart
 	next.Logs = w.readLogs(ctx, r.cluster, next.Groups)
-	_, err = w.events.snapshot(r, func(x *eventIndex, links *linkStates, _ []string) any {
-		next.addRecords(x)
-		next.addMessages(x, links)
+	_, err = w.events.snapshot(r, func(ei *eventIndex, links *linkStates, _ []string) any {
+		next.addRecords(ei)
+		next.addMessages(ei, links)
 		return nil
 	})
 	if err != nil {
@@ -235,7 +235,7 @@ func overwritten(before nodeLog, now []adminapi.RaftEntry) (lost []adminapi.Raft
 }
 
 // addRecords sets Records.
-func (l *raftLogs) addRecords(x *eventIndex) {
+func (l *raftLogs) addRecords(ei *eventIndex) {
 	type entryID struct {
 		region      string
 		index, term uint64
@@ -251,7 +251,7 @@ func (l *raftLogs) addRecords(x *eventIndex) {
 
 	l.Records = []loggedRecord{}
 	positions := map[entryID]int{} // in Records
-	for _, e := range x.events {
+	for _, e := range ei.events {
 		id := entryID{e.Region, e.Index, e.Term}
 		if !drawn[id] || e.Command == nil {
 			continue
@@ -278,7 +278,7 @@ func (l *raftLogs) addRecords(x *eventIndex) {
 
 // addMessages sets Messages, newest first. Messages that would have the same arrow are listed once, because a group
 // commit can send hundreds.
-func (l *raftLogs) addMessages(x *eventIndex, links *linkStates) {
+func (l *raftLogs) addMessages(ei *eventIndex, links *linkStates) {
 	drawn := map[eventRef]bool{}
 	for _, r := range l.Records {
 		drawn[eventRef{Region: r.Region, Seq: r.Seq}] = true
@@ -296,7 +296,7 @@ func (l *raftLogs) addMessages(x *eventIndex, links *linkStates) {
 	}
 	listed := map[arrow]bool{}
 	l.Messages = []*message{}
-	for _, m := range slices.Backward(x.messages) {
+	for _, m := range slices.Backward(ei.messages) {
 		m = links.resolve(*m)
 		a := arrow{streamOf(m.From, m.To, "", m.Name), drawnSeq(m.Sent), drawnSeq(m.Received)}
 		visible := a.received > 0 || m.State == messagePending

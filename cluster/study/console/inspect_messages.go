@@ -119,9 +119,9 @@ func (ec *eventCache) listMessages(r inspectRequest) (any, error) {
 	selectsKey := r.keyIDFilter()
 	// Query all nodes, because former leaders have made attempts to send too.
 	attempts := queryNodes(r.Context(), r.cluster, fromAllNodes, (*adminapi.Client).Attempts)
-	return ec.snapshot(r, func(x *eventIndex, links *linkStates, gaps []string) any {
+	return ec.snapshot(r, func(ei *eventIndex, links *linkStates, gaps []string) any {
 		list := newListPage[*message](r.page)
-		for _, m := range withAttempts(x.messages, attempts, links) {
+		for _, m := range withAttempts(ei.messages, attempts, links) {
 			inRegion := region == "" || m.From == region || m.To == region
 			selected := name == "" || (m.Name == name && m.From == from && m.To == to)
 			inState := state == "" || m.State == state

@@ -130,9 +130,9 @@ func errorMessage(r inspectRequest, call *rules.Call) (message string) {
 	ctx, cancel := context.WithTimeout(r.Context(), auditDelay)
 	defer cancel()
 	query := client.AuditQuery{Regions: []string{call.Region}, Request: call.RequestID, Follow: true}
-	_ = r.cluster.Audit(ctx, query, func(a *audit.Record) error { // ends with ctx
-		if a.Event.ErrorText != "" {
-			message = a.Event.ErrorText
+	_ = r.cluster.Audit(ctx, query, func(rec *audit.Record) error { // ends with ctx
+		if rec.Event.ErrorText != "" {
+			message = rec.Event.ErrorText
 			cancel()
 		}
 		return ctx.Err()
@@ -149,8 +149,8 @@ func getAudit(r inspectRequest) (any, error) {
 		return record, nil
 	}
 	found := errors.New("found")
-	err := r.cluster.Audit(r.Context(), query, func(a *audit.Record) error {
-		record = json.RawMessage(a.Line)
+	err := r.cluster.Audit(r.Context(), query, func(rec *audit.Record) error {
+		record = json.RawMessage(rec.Line)
 		return found
 	})
 	if errors.Is(err, found) {

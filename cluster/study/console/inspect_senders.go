@@ -48,8 +48,8 @@ func (l *raftLogs) addSenders(previous []*message, attemptsOf func(node string) 
 
 // previousSender returns the sender of the delivered message m, if it was already known to be delivered.
 func previousSender(m *message, previous []*message) string {
-	i := slices.IndexFunc(previous, func(p *message) bool {
-		return p.Received != nil && *p.Received == *m.Received && p.Name == m.Name
+	i := slices.IndexFunc(previous, func(other *message) bool {
+		return other.Received != nil && *other.Received == *m.Received && other.Name == m.Name
 	})
 	if i < 0 {
 		return ""

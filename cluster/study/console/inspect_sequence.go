@@ -32,8 +32,8 @@ func (ec *eventCache) getSequence(r inspectRequest) (any, error) {
 	clock := r.cluster.RegionClock(history)
 	attempts := queryNodes(r.Context(), r.cluster, fromAllNodes, (*adminapi.Client).Attempts)
 
-	return ec.snapshot(r, func(x *eventIndex, links *linkStates, _ []string) any {
-		steps := stepsOf(x.events, r.query.Get("id"))
+	return ec.snapshot(r, func(ei *eventIndex, links *linkStates, _ []string) any {
+		steps := stepsOf(ei.events, r.query.Get("id"))
 		s := sequence{Steps: steps[:min(len(steps), pageSize)], More: len(steps) > pageSize}
 		var regions []string
 		for i, step := range s.Steps {

@@ -17,19 +17,19 @@ type remoteRunner struct{ cluster *client.Client }
 // another process.
 func NodeRunner(c *client.Client) process.NodeRunner { return remoteRunner{c} }
 
-func (k remoteRunner) StartNode(ctx context.Context, name string) error {
-	return k.act(ctx, "start", name)
+func (r remoteRunner) StartNode(ctx context.Context, name string) error {
+	return r.act(ctx, "start", name)
 }
 
-func (k remoteRunner) EndNode(ctx context.Context, name string, kill bool) error {
+func (r remoteRunner) EndNode(ctx context.Context, name string, kill bool) error {
 	if kill {
-		return k.act(ctx, "kill", name)
+		return r.act(ctx, "kill", name)
 	}
-	return k.act(ctx, "stop", name)
+	return r.act(ctx, "stop", name)
 }
 
-func (k remoteRunner) act(ctx context.Context, action, node string) error {
-	api, err := controlapi.ForCluster(k.cluster)
+func (r remoteRunner) act(ctx context.Context, action, node string) error {
+	api, err := controlapi.ForCluster(r.cluster)
 	if err != nil {
 		return err
 	}

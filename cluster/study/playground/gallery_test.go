@@ -113,9 +113,9 @@ func replaceFigure(t *testing.T, text, pattern, figure string) string {
 
 // score returns how many claims an endpoint matches, of those that were run against it. As by default in
 // `meridian compare`, an error message may differ.
-func (g table) score(endpoint int) string {
+func (table table) score(endpoint int) string {
 	matches, run := 0, 0
-	for _, c := range g.Claims {
+	for _, c := range table.Claims {
 		if c.Verdicts[endpoint] != "" {
 			run++
 		}
@@ -141,16 +141,16 @@ func checkGolden(t *testing.T, path, want string) {
 
 // summaryTable renders the Markdown table for docs/compare.md. For each subject and endpoint it
 // counts the claims that match AWS exactly and those that differ only in wording.
-func (g table) summaryTable() string {
+func (table table) summaryTable() string {
 	var b strings.Builder
 	b.WriteString("| subject | claims |")
-	for _, e := range g.Endpoints {
+	for _, e := range table.Endpoints {
 		fmt.Fprintf(&b, " %s |", e.Name)
 	}
-	b.WriteString("\n|---|---|" + strings.Repeat("---|", len(g.Endpoints)) + "\n")
+	b.WriteString("\n|---|---|" + strings.Repeat("---|", len(table.Endpoints)) + "\n")
 	line := func(subject string, of func(row) bool) {
-		claims, counts := 0, make([][2]int, len(g.Endpoints))
-		for _, c := range g.Claims {
+		claims, counts := 0, make([][2]int, len(table.Endpoints))
+		for _, c := range table.Claims {
 			if !of(c) {
 				continue
 			}
@@ -171,16 +171,16 @@ func (g table) summaryTable() string {
 		b.WriteString("\n")
 	}
 	last := ""
-	for _, c := range g.Claims {
+	for _, c := range table.Claims {
 		if c.Subject != last {
 			last = c.Subject
-			line(last, func(c row) bool { return c.Subject == last })
+			line(last, func(r row) bool { return r.Subject == last })
 		}
 	}
 	line("all", func(row) bool { return true })
 	b.WriteString("| both, of the claims run | |")
-	for i := range g.Endpoints {
-		fmt.Fprintf(&b, " %s |", g.score(i))
+	for i := range table.Endpoints {
+		fmt.Fprintf(&b, " %s |", table.score(i))
 	}
 	b.WriteString("\n")
 	return b.String()

@@ -24,16 +24,16 @@ type pacedBackend struct {
 }
 
 // RunInterval lets the backend run for one polling interval. It implements world.Backend.
-func (w *pacedBackend) RunInterval(ctx context.Context) error {
-	lessons := w.playground.page.Lessons
+func (b *pacedBackend) RunInterval(ctx context.Context) error {
+	lessons := b.playground.page.Lessons
 	l := lessons.State()
-	if w.ticks++; l.Waiting || w.steps != len(l.Steps) {
-		w.steps, w.ticks = len(l.Steps), 0
+	if b.ticks++; l.Waiting || b.steps != len(l.Steps) {
+		b.steps, b.ticks = len(l.Steps), 0
 	}
-	if !lessons.ViewerAhead() && w.ticks%min(1+w.ticks/realTimeTicks, maxSpeedup) == 0 {
-		w.playground.mu.Unlock()
+	if !lessons.ViewerAhead() && b.ticks%min(1+b.ticks/realTimeTicks, maxSpeedup) == 0 {
+		b.playground.mu.Unlock()
 		time.Sleep(tick)
-		w.playground.mu.Lock()
+		b.playground.mu.Lock()
 	}
-	return errors.Join(ctx.Err(), w.playground.step(ctx, w.Backend))
+	return errors.Join(ctx.Err(), b.playground.step(ctx, b.Backend))
 }

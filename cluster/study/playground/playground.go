@@ -149,11 +149,11 @@ func (p *Playground) Run(ctx context.Context) {
 
 // step runs one simulation tick. It snapshots all key states after any change, and at least every
 // two seconds.
-func (p *Playground) step(ctx context.Context, w *virtual.Backend) error {
-	err := w.RunInterval(ctx)
-	if p.dirty || w.Now()%(2*time.Second) < tick {
-		states, unreachable := w.AllKeyStates()
-		p.snapshots.Add(w.RegionTime(), keySnapshot{states, unreachable})
+func (p *Playground) step(ctx context.Context, be *virtual.Backend) error {
+	err := be.RunInterval(ctx)
+	if p.dirty || be.Now()%(2*time.Second) < tick {
+		states, unreachable := be.AllKeyStates()
+		p.snapshots.Add(be.RegionTime(), keySnapshot{states, unreachable})
 		p.dirty = false
 	}
 	return err

@@ -57,15 +57,15 @@ func interruptionsInThreeRegions() []interruption {
 	}
 }
 
-func (q interruption) String() string { return q.request + ", " + q.fault }
+func (in interruption) String() string { return in.request + ", " + in.fault }
 
-func (q interruption) text() string {
-	return q.setup + "together\n" + q.request + "\n" + q.fault + "\nend\n"
+func (in interruption) text() string {
+	return in.setup + "together\n" + in.request + "\n" + in.fault + "\nend\n"
 }
 
-func (q interruption) outcomes(t *testing.T) *scenario.Race {
+func (in interruption) outcomes(t *testing.T) *scenario.Race {
 	t.Helper()
-	report, out := runText(t, q.text())
+	report, out := runText(t, in.text())
 	if report.Verdict != scenario.Passed {
 		t.Fatal(out)
 	}
@@ -237,14 +237,14 @@ func TestSweepFindsOnlyModeledStates(t *testing.T) {
 	}
 }
 
-// sweepOnce runs a schedule that asks for q's request and begins its fault, and describes where the key rests.
-func sweepOnce(t *testing.T, q interruption, schedule string, race *scenario.Race) string {
+// sweepOnce runs a schedule that asks for in's request and begins its fault, and describes where the key rests.
+func sweepOnce(t *testing.T, in interruption, schedule string, race *scenario.Race) string {
 	t.Helper()
 	suffixes := map[string]string{}
-	if strings.Contains(q.setup, "Origin=EXTERNAL") {
+	if strings.Contains(in.setup, "Origin=EXTERNAL") {
 		suffixes["ListKeyRotations"] = " IncludeKeyMaterial=ALL_KEY_MATERIAL"
 	}
-	_, account, _ := strings.Cut(q.request, " as ")
+	_, account, _ := strings.Cut(in.request, " as ")
 	as := " as " + cmp.Or(account, "000000000000")
 	var lines []string
 	for _, region := range race.Regions {
@@ -261,7 +261,7 @@ func sweepOnce(t *testing.T, q interruption, schedule string, race *scenario.Rac
 	if len(race.Regions) > 2 {
 		rest += "wait 3m\n" // for anti-entropy
 	}
-	s := mustParse(t, q.setup+schedule+"\n"+rest+queries+end+"\nwait until converged within 3m\n"+queries)
+	s := mustParse(t, in.setup+schedule+"\n"+rest+queries+end+"\nwait until converged within 3m\n"+queries)
 
 	var responses []*scenario.Response
 	for _, step := range runWithResponses(t, s, simulated(t, s, 1)).Steps {

@@ -26,23 +26,23 @@ type savedCiphertext struct {
 	encapsulated bool // from Encapsulate, which Decapsulate reverses
 }
 
-// save stores value, the field at the canonical path s.path of the decoded response to req, in the scenario variable
-// s.name. It also tracks ciphertexts and newly created keys for later checks.
-func (r *runner) save(s capture, value any, req world.Call, response any) {
-	r.vars[s.name] = value
+// save stores value, the field at the canonical path capture.path of the decoded response to req, in the scenario
+// variable capture.name. It also tracks ciphertexts and newly created keys for later checks.
+func (r *runner) save(capture capture, value any, req world.Call, response any) {
+	r.vars[capture.name] = value
 	switch {
-	case strings.HasSuffix(s.path, "CiphertextBlob"):
+	case strings.HasSuffix(capture.path, "CiphertextBlob"):
 		c := r.newCiphertext(fmt.Sprint(value), req, response)
 		r.ciphers[c.blob] = c
 		if req.Operation == "Encrypt" || req.Operation == "GenerateDataKey" {
-			r.invariantCiphers[s.name] = c
+			r.invariantCiphers[capture.name] = c
 		}
-	case req.Operation == "CreateKey" && (s.path == "KeyMetadata.KeyId" || s.path == "KeyMetadata.Arn"):
+	case req.Operation == "CreateKey" && (capture.path == "KeyMetadata.KeyId" || capture.path == "KeyMetadata.Arn"):
 		id := bareKeyID(fmt.Sprint(value))
-		r.keys = append(r.keys, createdKey{s.name, id, req.Account})
+		r.keys = append(r.keys, createdKey{capture.name, id, req.Account})
 		if r.report.Keys[id] == "" { // reports name a key by the first variable that it was saved in
-			r.report.Keys[id] = s.name
-			r.audience.KeyCreated(id, s.name[1:]) // without the "$"
+			r.report.Keys[id] = capture.name
+			r.audience.KeyCreated(id, capture.name[1:]) // without the "$"
 		}
 	}
 }
@@ -104,8 +104,8 @@ func bareKeyID(id string) string { return id[strings.LastIndexByte(id, '/')+1:] 
 
 // decrypt decrypts the ciphertext in the given Region or node. It returns "" if the plaintext
 // matches, and a description of the failure otherwise.
-func (s savedCiphertext) decrypt(ctx context.Context, w world.Backend, place string) (string, error) {
-	response, err := s.send(ctx, w, place)
+func (s savedCiphertext) decrypt(ctx context.Context, b world.Backend, place string) (string, error) {
+	response, err := s.send(ctx, b, place)
 	if err != nil {
 		return "", err
 	}
@@ -116,8 +116,8 @@ func (s savedCiphertext) decrypt(ctx context.Context, w world.Backend, place str
 //
 // It names the key as the original request did, because a key policy may require that alias. In another Region, that
 // alias or ARN may not be the replica's, so send then tries the replica's own ARN.
-func (s savedCiphertext) send(ctx context.Context, w world.Backend, place string) (world.Response, error) {
-	response, err := s.sendWithKey(ctx, w, place, s.keyName)
+func (s savedCiphertext) send(ctx context.Context, b world.Backend, place string) (world.Response, error) {
+	response, err := s.sendWithKey(ctx, b, place, s.keyName)
 	replica := s.key
 	replica.Region, _, _ = strings.Cut(place, "/")
 	mayHaveReplica := arn.IsMultiRegion(s.key.ID) && replica.Region != s.key.Region
@@ -125,15 +125,15 @@ func (s savedCiphertext) send(ctx context.Context, w world.Backend, place string
 	if err != nil || s.algorithm == nil || !mayHaveReplica || !wrongName {
 		return response, err
 	}
-	return s.sendWithKey(ctx, w, place, replica.String())
+	return s.sendWithKey(ctx, b, place, replica.String())
 }
 
 // sendWithKey sends Decrypt or Decapsulate. It includes keyName only if the original request had an algorithm.
 func (s savedCiphertext) sendWithKey(
-	ctx context.Context, w world.Backend, place string, keyName any,
+	ctx context.Context, b world.Backend, place string, keyName any,
 ) (world.Response, error) {
 	if s.encapsulated {
-		return probe(ctx, w, place, s.caller, "Decapsulate", "", map[string]any{
+		return probe(ctx, b, place, s.caller, "Decapsulate", "", map[string]any{
 			"SharedSecretCiphertextBlob": s.blob,
 			"KeyId":                      keyName,
 			"EncapsulationAlgorithm":     s.algorithm,
@@ -146,7 +146,7 @@ func (s savedCiphertext) sendWithKey(
 	if s.algorithm != nil { // the key may be asymmetric, and then the ciphertext does not identify it
 		in["KeyId"], in["EncryptionAlgorithm"] = keyName, s.algorithm
 	}
-	return probe(ctx, w, place, s.caller, "Decrypt", "", in)
+	return probe(ctx, b, place, s.caller, "Decrypt", "", in)
 }
 
 // verify describes what is wrong with the response to send, or returns "".
@@ -167,7 +167,7 @@ func (s savedCiphertext) verify(response world.Response) (string, error) {
 // probe sends one of the runner's own requests to a Region or node. Its User-Agent,
 // [world.ProbeAgent], distinguishes it from the requests written in the scenario.
 func probe(
-	ctx context.Context, w world.Backend, place, caller, operation, consistency string, in map[string]any,
+	ctx context.Context, b world.Backend, place, caller, operation, consistency string, in map[string]any,
 ) (world.Response, error) {
 	body, err := json.Marshal(in)
 	if err != nil {
@@ -176,5 +176,5 @@ func probe(
 	c := newCall(place, caller, operation, body)
 	c.Consistency = consistency
 	c.Agent = world.ProbeAgent
-	return w.Call(ctx, c)
+	return b.Call(ctx, c)
 }

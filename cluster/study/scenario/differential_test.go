@@ -62,7 +62,7 @@ type tally struct {
 }
 
 // compare counts the answers of two runs of one scenario, and describes those of sim that differ silently.
-func (c *tally) compare(sim, nodes scenario.Report) (diff string) {
+func (tally *tally) compare(sim, nodes scenario.Report) (diff string) {
 	warned := false // a warning about a fault covers the rest of the run
 	for i, step := range sim.Steps {
 		warned = warned || step.Warning != ""
@@ -73,18 +73,18 @@ func (c *tally) compare(sim, nodes scenario.Report) (diff string) {
 		got, want := gist(step), gist(nodes.Steps[i])
 		switch {
 		case got == want:
-			c.Agree++
+			tally.Agree++
 			if hinted {
-				c.AgreeWithHint++
+				tally.AgreeWithHint++
 			}
 		case hinted:
-			c.DifferWithHint++
+			tally.DifferWithHint++
 		case step.Answer.Pending:
-			c.DifferWhilePending++
+			tally.DifferWhilePending++
 		case warned:
-			c.DifferAfterWarning++
+			tally.DifferAfterWarning++
 		default:
-			c.DifferSilently++
+			tally.DifferSilently++
 			diff += fmt.Sprintf("line %d: %s\nsim:        %s\nreal nodes: %s\n", step.Line, step.Text, got, want)
 		}
 	}
@@ -116,10 +116,10 @@ func gist(step scenario.Step) string {
 }
 
 // runWithResponses runs a scenario that must pass.
-func runWithResponses(t *testing.T, s *scenario.Scenario, w world.Backend) scenario.Report {
+func runWithResponses(t *testing.T, s *scenario.Scenario, b world.Backend) scenario.Report {
 	t.Helper()
 	var out bytes.Buffer
-	report := scenario.Run(t.Context(), s, w, &out, scenario.Options{Responses: true})
+	report := scenario.Run(t.Context(), s, b, &out, scenario.Options{Responses: true})
 	if report.Verdict != scenario.Passed {
 		t.Fatalf("%s: %s\n%s", report.Verdict, report.Reason, &out)
 	}
@@ -145,8 +145,8 @@ func runOnSettlingNodes(t *testing.T, s *scenario.Scenario) (report scenario.Rep
 // settlingNodes lets a write reach the followers and the other Regions, so that the next step does not race with it.
 type settlingNodes struct{ *live.Backend }
 
-func (w settlingNodes) Call(ctx context.Context, c world.Call) (world.Response, error) {
-	response, err := w.Backend.Call(ctx, c)
+func (n settlingNodes) Call(ctx context.Context, c world.Call) (world.Response, error) {
+	response, err := n.Backend.Call(ctx, c)
 	if op, _ := kmsapi.Lookup(c.Operation); op.Mutating() && response.Code == "" {
 		time.Sleep(250 * time.Millisecond)
 	}

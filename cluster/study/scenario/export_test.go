@@ -14,10 +14,10 @@ func (s *Scenario) Steps() int { return len(s.steps) }
 type Stage struct{ r *runner }
 
 // RunTo runs only the given number of top-level steps of a scenario.
-func RunTo(ctx context.Context, s *Scenario, w world.Backend, steps int) (*Stage, Report) {
+func RunTo(ctx context.Context, s *Scenario, b world.Backend, steps int) (*Stage, Report) {
 	part := *s
 	part.steps = s.steps[:steps]
-	r, report := run(ctx, &part, w, io.Discard, noAudience{}, Options{})
+	r, report := run(ctx, &part, b, io.Discard, noAudience{}, Options{})
 	return &Stage{r}, report
 }
 

@@ -27,28 +27,28 @@ func fieldType(operation, name string) reflect.Type {
 
 // parseFields adds the leading Field=value words to the request, and returns the remaining words. It only collects
 // shorthand, because later lines decide whether that is expanded.
-func (c *requestAction) parseFields(words []string) ([]string, error) {
-	if _, err := language.Fields(c.operation, c.input, nil); err != nil { // an unknown operation
+func (ra *requestAction) parseFields(words []string) ([]string, error) {
+	if _, err := language.Fields(ra.operation, ra.input, nil); err != nil { // an unknown operation
 		return nil, err
 	}
 	for len(words) > 0 && strings.Contains(words[0], "=") {
 		field := oneLine(words[0])
-		if _, err := language.Fields(c.operation, c.input, []string{field}); err != nil {
+		if _, err := language.Fields(ra.operation, ra.input, []string{field}); err != nil {
 			return nil, err
 		}
-		c.fields = append(c.fields, field)
+		ra.fields = append(ra.fields, field)
 		name, value, _ := strings.Cut(words[0], "=")
 		words = words[1:]
 
-		delete(c.shorthand, name) // the last value of a repeated field counts
-		t := fieldType(c.operation, name)
+		delete(ra.shorthand, name) // the last value of a repeated field counts
+		t := fieldType(ra.operation, name)
 		severalStrings := strings.HasPrefix(value, `"`) && len(words) > 0 && continuesList(t, value, words[0])
 		if !isShorthand(name, t, value) && !severalStrings {
 			continue
 		}
-		c.shorthand[name] = []string{value}
+		ra.shorthand[name] = []string{value}
 		for len(words) > 0 && continuesList(t, value, words[0]) {
-			c.shorthand[name] = append(c.shorthand[name], words[0])
+			ra.shorthand[name] = append(ra.shorthand[name], words[0])
 			words = words[1:]
 		}
 	}
@@ -116,31 +116,31 @@ func continuesList(t reflect.Type, first, word string) bool {
 
 // expandShorthand replaces the shorthand in the request with the values that it stands for. A scenario can send a
 // malformed request on purpose: a value whose rejection it expects is sent as it is written.
-func (c *requestAction) expandShorthand() error {
-	if slices.Contains(c.expectedCodes, kmsapi.SerializationException) {
-		clear(c.shorthand)
+func (ra *requestAction) expandShorthand() error {
+	if slices.Contains(ra.expectedCodes, kmsapi.SerializationException) {
+		clear(ra.shorthand)
 		return nil
 	}
-	for _, field := range c.fields {
+	for _, field := range ra.fields {
 		name, value, _ := strings.Cut(field, "=")
-		if c.shorthand[name] == nil || namesFile(value) {
+		if ra.shorthand[name] == nil || namesFile(value) {
 			if err := checkLiteral(name+"=", value); err != nil {
 				return err
 			}
 		}
 	}
-	if slices.Contains(c.expectedCodes, kmsapi.MalformedPolicyDocumentException) {
-		delete(c.shorthand, "Policy")
+	if slices.Contains(ra.expectedCodes, kmsapi.MalformedPolicyDocumentException) {
+		delete(ra.shorthand, "Policy")
 	}
-	for _, name := range slices.Sorted(maps.Keys(c.shorthand)) {
-		t := fieldType(c.operation, name)
-		v, err := parseShorthand(c.shorthand[name], t)
+	for _, name := range slices.Sorted(maps.Keys(ra.shorthand)) {
+		t := fieldType(ra.operation, name)
+		v, err := parseShorthand(ra.shorthand[name], t)
 		_, isAmbiguous := errors.AsType[shorthand.AmbiguityError](err)
 		switch {
 		case err == nil:
-			c.input[name] = v
-		case slices.Contains(c.expectedCodes, language.Unavailable) && !isAmbiguous: // no node may ever read the value
-			delete(c.shorthand, name)
+			ra.input[name] = v
+		case slices.Contains(ra.expectedCodes, language.Unavailable) && !isAmbiguous: // no node may ever read the value
+			delete(ra.shorthand, name)
 		default:
 			return fmt.Errorf("%s must be JSON or %s: %w", name, shorthand.Form(t), err)
 		}
@@ -200,10 +200,10 @@ func parseShorthand(words []string, t reflect.Type) (any, error) {
 
 // resolveInput returns the request's fields with the values of their variables. A variable that holds a string is
 // shorthand for a list of one entry.
-func (c *requestAction) resolveInput(vars map[string]any) map[string]any {
-	input := language.Resolve(c.input, vars).(map[string]any)
-	for name := range c.shorthand {
-		if text, isText := input[name].(string); isText && shorthand.IsList(fieldType(c.operation, name)) {
+func (ra *requestAction) resolveInput(vars map[string]any) map[string]any {
+	input := language.Resolve(ra.input, vars).(map[string]any)
+	for name := range ra.shorthand {
+		if text, isText := input[name].(string); isText && shorthand.IsList(fieldType(ra.operation, name)) {
 			input[name] = []any{text}
 		}
 	}
@@ -211,9 +211,9 @@ func (c *requestAction) resolveInput(vars map[string]any) map[string]any {
 }
 
 // checkFieldVariables verifies that every variable in the request's fields is defined.
-func (p *parser) checkFieldVariables(c *requestAction) error {
-	values := []any{c.input}
-	for _, words := range c.shorthand {
+func (p *parser) checkFieldVariables(ra *requestAction) error {
+	values := []any{ra.input}
+	for _, words := range ra.shorthand {
 		values = append(values, strings.Join(words, " "))
 	}
 	return p.checkVariables(values)

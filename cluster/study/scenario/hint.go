@@ -22,15 +22,15 @@ import (
 
 // hint says what to write instead, if the way in which the request is written explains an unexpected error. The
 // parser accepts such requests, because a scenario may expect their errors.
-func (c *requestAction) hint(r *runner, response world.Response) string {
-	if response.Code == "" || len(c.input) == 0 {
+func (ra *requestAction) hint(r *runner, response world.Response) string {
+	if response.Code == "" || len(ra.input) == 0 {
 		return ""
 	}
 	if response.Code == kmsapi.SerializationException {
-		return cmp.Or(c.bytesHint(r.vars), c.typeHint(r.vars))
+		return cmp.Or(ra.bytesHint(r.vars), ra.typeHint(r.vars))
 	}
 	for _, field := range []string{"ReplicaRegion", "PrimaryRegion"} {
-		region, _ := language.Resolve(c.input[field], r.vars).(string)
+		region, _ := language.Resolve(ra.input[field], r.vars).(string)
 		if regionPattern.MatchString(region) && !slices.Contains(r.backend.Regions(), region) {
 			return r.scenario.regionHint(region)
 		}
@@ -39,9 +39,9 @@ func (c *requestAction) hint(r *runner, response world.Response) string {
 }
 
 // bytesHint corrects the first blob field of the request whose value is not base64.
-func (c *requestAction) bytesHint(vars map[string]any) string {
-	for _, field := range blobFields(c.operation) {
-		written := c.input[field]
+func (ra *requestAction) bytesHint(vars map[string]any) string {
+	for _, field := range blobFields(ra.operation) {
+		written := ra.input[field]
 		text, isText := language.Resolve(written, vars).(string)
 		_, err := base64.StdEncoding.DecodeString(text)
 		if written == nil || (isText && err == nil) {
@@ -65,10 +65,10 @@ func namesFile(value string) bool {
 }
 
 // typeHint names the first field of the request whose value has the wrong type, which the server's error does not.
-func (c *requestAction) typeHint(vars map[string]any) string {
-	input := c.resolveInput(vars)
+func (ra *requestAction) typeHint(vars map[string]any) string {
+	input := ra.resolveInput(vars)
 	for _, name := range slices.Sorted(maps.Keys(input)) {
-		t := fieldType(c.operation, name)
+		t := fieldType(ra.operation, name)
 		encoded, _ := json.Marshal(input[name]) // cannot fail: the request has been sent
 		if json.Unmarshal(encoded, reflect.New(t).Interface()) == nil {
 			continue
@@ -85,14 +85,14 @@ func (c *requestAction) typeHint(vars map[string]any) string {
 }
 
 // hintAtFailure adds the hints for a request that has failed its step.
-func (c *requestAction) hintAtFailure(ctx context.Context, r *runner, req world.Call, response world.Response) {
+func (ra *requestAction) hintAtFailure(ctx context.Context, r *runner, req world.Call, response world.Response) {
 	r.hints = append(r.hints, r.pendingForRequest(ctx, req, response)...)
 	r.hints = append(r.hints, roleHints(response)...)
-	wasServed := slices.Contains(c.expectedCodes, language.Unavailable) && !unavailable(response)
+	wasServed := slices.Contains(ra.expectedCodes, language.Unavailable) && !unavailable(response)
 	if wasServed && r.scenario.racesLeader() {
 		r.hints = append(r.hints, missedLeaderHint)
 	}
-	if response.Code == "" || c.asked || c.expectsError {
+	if response.Code == "" || ra.asked || ra.expectsError {
 		return
 	}
 	expectation := "expect error " + response.Code

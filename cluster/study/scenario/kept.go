@@ -9,8 +9,8 @@ import (
 
 // Begin lets a backend that the user keeps note its keys and faults. It returns an error if the scenario
 // would destroy one of those keys. A run calls it too, so other callers only learn of that error sooner.
-func Begin(ctx context.Context, s *Scenario, w world.Backend) error {
-	kept, ok := w.(world.UserCluster)
+func Begin(ctx context.Context, s *Scenario, b world.Backend) error {
+	kept, ok := b.(world.UserCluster)
 	if !ok {
 		return nil
 	}

@@ -161,8 +161,8 @@ func unreceived(from, to adminapi.KeyState) string {
 	if sendsMaterial && (!to.Own.Complete || slices.ContainsFunc(from.Own.Held, isMissing)) {
 		return "the key material"
 	}
-	knowsStatus := slices.ContainsFunc(to.Own.ReplicaStatuses, func(k adminapi.ReplicaStatus) bool {
-		return k.From == from.Region && k.StatusVersion >= from.Own.StatusVersion
+	knowsStatus := slices.ContainsFunc(to.Own.ReplicaStatuses, func(s adminapi.ReplicaStatus) bool {
+		return s.From == from.Region && s.StatusVersion >= from.Own.StatusVersion
 	})
 	if from.Shared.Primary == to.Region && to.Shared.Primary == to.Region && !knowsStatus {
 		return "the latest status"

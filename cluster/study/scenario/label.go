@@ -149,15 +149,15 @@ var operationLabels = map[string]string{
 	"Verify":              "verify in",
 }
 
-func requestLabel(c *requestAction) string {
-	switch to, _ := c.input["ReplicaRegion"].(string); {
-	case c.operation == "ReplicateKey":
+func requestLabel(ra *requestAction) string {
+	switch to, _ := ra.input["ReplicaRegion"].(string); {
+	case ra.operation == "ReplicateKey":
 		return "replicate the key to " + to
-	case c.operation == "UpdatePrimaryRegion":
-		to, _ = c.input["PrimaryRegion"].(string)
+	case ra.operation == "UpdatePrimaryRegion":
+		to, _ = ra.input["PrimaryRegion"].(string)
 		return "make " + to + " the primary"
-	case operationLabels[c.operation] != "":
-		return operationLabels[c.operation] + " " + placeLabel(c.place)
+	case operationLabels[ra.operation] != "":
+		return operationLabels[ra.operation] + " " + placeLabel(ra.place)
 	}
-	return "call " + c.operation + " in " + placeLabel(c.place)
+	return "call " + ra.operation + " in " + placeLabel(ra.place)
 }

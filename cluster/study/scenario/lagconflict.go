@@ -35,8 +35,8 @@ func (p *parser) parseLagConflict(words []string) error {
 
 // lagConflict explains why the scenario's header rules out the backend's lag profile, or returns "".
 // Only the user may remove the profile, because the cluster's other clients depend on it.
-func lagConflict(s *Scenario, w world.Backend) string {
-	source, ok := w.(lagSource)
+func lagConflict(s *Scenario, b world.Backend) string {
+	source, ok := b.(lagSource)
 	if !ok || (!s.needsFastRotation && !s.needsFastDeletion) {
 		return ""
 	}

@@ -95,9 +95,9 @@ func checkRegionLoss(t *testing.T, s *scenario.Scenario, steps int, region strin
 
 // checkLagConsistent checks that no key is reported as lagging when no Region has pending
 // replication.
-func checkLagConsistent(t *testing.T, w *virtual.Backend, states []adminapi.KeyState) {
-	for _, region := range w.Regions() {
-		if n, err := w.PendingKeys(t.Context(), region); err != nil || n > 0 {
+func checkLagConsistent(t *testing.T, be *virtual.Backend, states []adminapi.KeyState) {
+	for _, region := range be.Regions() {
+		if n, err := be.PendingKeys(t.Context(), region); err != nil || n > 0 {
 			return
 		}
 	}
@@ -109,12 +109,12 @@ func checkLagConsistent(t *testing.T, w *virtual.Backend, states []adminapi.KeyS
 }
 
 // decryptable returns, by key ID, the names of the saved ciphertexts that decrypt in a Region.
-func (x *lossTrial) decryptable(states []adminapi.KeyState, region string) map[string][]string {
+func (l *lossTrial) decryptable(states []adminapi.KeyState, region string) map[string][]string {
 	open := map[string][]string{}
 	for i := range states {
 		if s := &states[i]; s.Region == region {
-			for _, name := range x.stage.Ciphertexts(s.KeyID) {
-				if got, err := x.stage.Decrypt(x.t.Context(), name, region); err == nil && got == "" {
+			for _, name := range l.stage.Ciphertexts(s.KeyID) {
+				if got, err := l.stage.Decrypt(l.t.Context(), name, region); err == nil && got == "" {
 					open[s.KeyID] = append(open[s.KeyID], name)
 				}
 			}
@@ -125,7 +125,7 @@ func (x *lossTrial) decryptable(states []adminapi.KeyState, region string) map[s
 
 // checkNoUnpredictedLoss checks that each ciphertext that decrypted in the killed Region still
 // decrypts in another Region, unless its loss was predicted.
-func (x *lossTrial) checkNoUnpredictedLoss(loss view.Loss, before map[string][]string) {
+func (l *lossTrial) checkNoUnpredictedLoss(loss view.Loss, before map[string][]string) {
 	for key, names := range before {
 		gone := slices.ContainsFunc(loss.Lost, func(l view.Lost) bool {
 			return l.Key == key && (l.What == view.LostKey || l.What == view.LostMaterial)
@@ -136,65 +136,65 @@ func (x *lossTrial) checkNoUnpredictedLoss(loss view.Loss, before map[string][]s
 		}
 		for _, name := range names {
 			if !slices.ContainsFunc(loss.Abilities, func(a view.Ability) bool {
-				got, err := x.stage.Decrypt(x.t.Context(), name, a.Region)
+				got, err := l.stage.Decrypt(l.t.Context(), name, a.Region)
 				return a.Key == key && err == nil && got == ""
 			}) {
-				x.t.Errorf("%s decrypted only in the killed Region %s, but its loss was not predicted: %+v", name, loss.Region, loss.Lost)
+				l.t.Errorf("%s decrypted only in the killed Region %s, but its loss was not predicted: %+v", name, loss.Region, loss.Lost)
 			}
 		}
 	}
 }
 
 // checkCrypto checks the predictions for Encrypt, Decrypt and Sign in a surviving Region.
-func (x *lossTrial) checkCrypto(a view.Ability, s *adminapi.KeyState) {
+func (l *lossTrial) checkCrypto(a view.Ability, s *adminapi.KeyState) {
 	if s.Shared.Spec == "SYMMETRIC_DEFAULT" {
-		x.expect(a, "encrypt", a.Encrypt, x.call(a.Region, s.Shared.Account, "Encrypt", map[string]any{"KeyId": a.Key, "Plaintext": "aGk="}))
-		for _, name := range x.stage.Ciphertexts(a.Key) {
-			if got, err := x.stage.Decrypt(x.t.Context(), name, a.Region); a.Decrypt != view.Part {
-				x.expect(a, "decrypt", a.Decrypt, errors.Join(err, errorFromText(got)))
+		l.expect(a, "encrypt", a.Encrypt, l.call(a.Region, s.Shared.Account, "Encrypt", map[string]any{"KeyId": a.Key, "Plaintext": "aGk="}))
+		for _, name := range l.stage.Ciphertexts(a.Key) {
+			if got, err := l.stage.Decrypt(l.t.Context(), name, a.Region); a.Decrypt != view.Part {
+				l.expect(a, "decrypt", a.Decrypt, errors.Join(err, errorFromText(got)))
 			}
 		}
 	}
 	if s.Shared.Spec == "ECC_NIST_P256" {
-		x.expect(a, "sign", a.Sign, x.call(a.Region, s.Shared.Account, "Sign", map[string]any{"KeyId": a.Key, "Message": "aGk=", "SigningAlgorithm": "ECDSA_SHA_256"}))
+		l.expect(a, "sign", a.Sign, l.call(a.Region, s.Shared.Account, "Sign", map[string]any{"KeyId": a.Key, "Message": "aGk=", "SigningAlgorithm": "ECDSA_SHA_256"}))
 	}
 }
 
-func (x *lossTrial) checkManagement(a view.Ability, s *adminapi.KeyState) {
+func (l *lossTrial) checkManagement(a view.Ability, s *adminapi.KeyState) {
 	if a.Rotate != view.Never && s.Shared.Pending == "" {
-		x.expect(a, "rotate", a.Rotate, x.call(a.Region, s.Shared.Account, "RotateKeyOnDemand", map[string]any{"KeyId": a.Key}))
+		l.expect(a, "rotate", a.Rotate, l.call(a.Region, s.Shared.Account, "RotateKeyOnDemand", map[string]any{"KeyId": a.Key}))
 	}
-	for _, to := range x.backend.Regions() {
-		if a.Replicate != view.Never && x.canHostReplica(s, to) {
-			x.expect(a, "replicate", a.Replicate, x.call(a.Region, s.Shared.Account, "ReplicateKey", map[string]any{"KeyId": a.Key, "ReplicaRegion": to}))
+	for _, to := range l.backend.Regions() {
+		if a.Replicate != view.Never && l.canHostReplica(s, to) {
+			l.expect(a, "replicate", a.Replicate, l.call(a.Region, s.Shared.Account, "ReplicateKey", map[string]any{"KeyId": a.Key, "ReplicaRegion": to}))
 			break
 		}
 	}
 }
 
 // canHostReplica reports whether a Region has no existing or pending replica of the key.
-func (x *lossTrial) canHostReplica(s *adminapi.KeyState, region string) bool {
+func (l *lossTrial) canHostReplica(s *adminapi.KeyState, region string) bool {
 	listed := slices.ContainsFunc(s.Shared.Members, func(m adminapi.ListedMember) bool { return m.Region == region && !m.Gone })
-	return !listed && x.call(region, s.Shared.Account, "DescribeKey", map[string]any{"KeyId": s.KeyID}) != nil
+	return !listed && l.call(region, s.Shared.Account, "DescribeKey", map[string]any{"KeyId": s.KeyID}) != nil
 }
 
-func (x *lossTrial) promote(a view.Ability, s *adminapi.KeyState) {
-	if x.moved[a.Key] {
+func (l *lossTrial) promote(a view.Ability, s *adminapi.KeyState) {
+	if l.moved[a.Key] {
 		return
 	}
-	x.moved[a.Key] = a.Promote == view.Yes || a.Promote == view.Forced
+	l.moved[a.Key] = a.Promote == view.Yes || a.Promote == view.Forced
 	switch a.Promote {
 	case view.Yes, view.No:
 		if s.Shared.Primary != a.Region && a.Role == "REPLICA" {
-			err := x.call(s.Shared.Primary, s.Shared.Account, "UpdatePrimaryRegion", map[string]any{"KeyId": a.Key, "PrimaryRegion": a.Region})
+			err := l.call(s.Shared.Primary, s.Shared.Account, "UpdatePrimaryRegion", map[string]any{"KeyId": a.Key, "PrimaryRegion": a.Region})
 			if a.Promote == view.No && err == nil { // during a partition the request succeeds although the primary does not move
-				err = x.awaitPromotion(a)
+				err = l.awaitPromotion(a)
 			}
-			x.expect(a, "promote", a.Promote, err)
+			l.expect(a, "promote", a.Promote, err)
 		}
 	case view.Forced:
 		// Forced, because the old primary's Region may have a running node without quorum.
-		x.expect(a, "promote", a.Promote, x.backend.ForcePromote(x.t.Context(), s.Shared.Account, a.Key, a.Region, true))
+		l.expect(a, "promote", a.Promote, l.backend.ForcePromote(l.t.Context(), s.Shared.Account, a.Key, a.Region, true))
 	}
 }
 
@@ -204,13 +204,13 @@ var errNotPromoted = errors.New("the replica was not promoted to primary")
 // awaitPromotion waits out the timeout for moving a primary and returns nil if the replica was
 // promoted. It ignores the promotion of a replica that was Updating, because the prediction "no"
 // applies only until that state ends.
-func (x *lossTrial) awaitPromotion(a view.Ability) error {
-	for until := x.backend.Now() + 40*time.Second; x.backend.Now() < until; {
-		if err := x.backend.RunInterval(x.t.Context()); err != nil {
+func (l *lossTrial) awaitPromotion(a view.Ability) error {
+	for until := l.backend.Now() + 40*time.Second; l.backend.Now() < until; {
+		if err := l.backend.RunInterval(l.t.Context()); err != nil {
 			return err
 		}
 	}
-	states, err := x.backend.KeyStates(x.t.Context())
+	states, err := l.backend.KeyStates(l.t.Context())
 	if a.State != "Updating" && slices.ContainsFunc(states, func(s adminapi.KeyState) bool {
 		return s.KeyID == a.Key && s.Region == a.Region && s.Own.Role == "PRIMARY"
 	}) {
@@ -220,10 +220,10 @@ func (x *lossTrial) awaitPromotion(a view.Ability) error {
 }
 
 // expect fails the test if an operation's result contradicts its prediction.
-func (x *lossTrial) expect(a view.Ability, what, predicted string, err error) {
-	x.tried[what+" "+predicted]++
+func (l *lossTrial) expect(a view.Ability, what, predicted string, err error) {
+	l.tried[what+" "+predicted]++
 	if works := predicted != view.No; works != (err == nil) {
-		x.t.Errorf("%s in %s (%s, %s): predicted %q, got error %v", what, a.Region, a.Role, a.State, predicted, err)
+		l.t.Errorf("%s in %s (%s, %s): predicted %q, got error %v", what, a.Region, a.Role, a.State, predicted, err)
 	}
 }
 
@@ -234,12 +234,12 @@ func errorFromText(text string) error {
 	return errors.New(text)
 }
 
-func (x *lossTrial) call(region, account, operation string, in map[string]any) error {
+func (l *lossTrial) call(region, account, operation string, in map[string]any) error {
 	input, err := json.Marshal(in)
 	if err != nil {
 		return err
 	}
-	option, err := x.backend.Call(context.Background(), world.Call{Region: region, Account: account, Operation: operation, Input: input})
+	option, err := l.backend.Call(context.Background(), world.Call{Region: region, Account: account, Operation: operation, Input: input})
 	if err == nil && option.Code != "" {
 		err = errors.New(option.Code + ": " + option.Text)
 	}

@@ -113,16 +113,16 @@ func (f *fenceAction) run(ctx context.Context, r *runner) error {
 
 func (*promoteAction) needs() []world.Feature { return []world.Feature{world.Promoting} }
 
-func (f *promoteAction) run(ctx context.Context, r *runner) error {
-	id, ok := r.vars[f.key].(string)
+func (a *promoteAction) run(ctx context.Context, r *runner) error {
+	id, ok := r.vars[a.key].(string)
 	if !ok {
-		return fmt.Errorf("variable %s does not hold a key ID", f.key)
+		return fmt.Errorf("variable %s does not hold a key ID", a.key)
 	}
-	account := r.accountOf(f.key)
+	account := r.accountOf(a.key)
 	if account == "" {
 		account = "000000000000"
 	}
-	return f.checkResult(r.backend.ForcePromote(ctx, account, id, f.region, f.force))
+	return a.checkResult(r.backend.ForcePromote(ctx, account, id, a.region, a.force))
 }
 
 // parseFence parses "fence REGION [by force | is refused]".

@@ -70,13 +70,13 @@ func (r *runner) dependsOnHandoff(ctx context.Context, requests []caveat.Request
 
 // joinsDelayedRotation reports whether a request would join a rotation that waits for a slow link. A real
 // RotateKeyOnDemand waits briefly for the replicas, so the earlier one may have finished. key is "" unless
-// c writes a multi-Region key.
-func (r *runner) joinsDelayedRotation(ctx context.Context, c *requestAction, key string) bool {
+// ra writes a multi-Region key.
+func (r *runner) joinsDelayedRotation(ctx context.Context, ra *requestAction, key string) bool {
 	backend, ok := r.backend.(simBackend)
-	if !ok || key == "" || c.operation != "RotateKeyOnDemand" {
+	if !ok || key == "" || ra.operation != "RotateKeyOnDemand" {
 		return false
 	}
-	isRotating := func(m adminapi.KeyState) bool { return m.Known && m.Shared.Pending != "" }
+	isRotating := func(s adminapi.KeyState) bool { return s.Known && s.Shared.Pending != "" }
 	hasDelay := slices.ContainsFunc(r.activeFaults(ctx), isDelay)
 	return hasDelay && slices.ContainsFunc(backend.Members(ctx, key), isRotating)
 }
@@ -155,7 +155,7 @@ func (r *runner) isSlowed(ctx context.Context) bool {
 	return slices.ContainsFunc(r.activeFaults(ctx), isDelay) || (r.lagSet && !r.lag.Instant())
 }
 
-func isDelay(f fault.Rule) bool { return f.Kind == fault.Delay }
+func isDelay(r fault.Rule) bool { return r.Kind == fault.Delay }
 
 // activeFaults returns the network faults of sim.
 func (r *runner) activeFaults(ctx context.Context) []fault.Rule {
@@ -169,8 +169,8 @@ func (r *runner) activeFaults(ctx context.Context) []fault.Rule {
 
 // hasFaultBetweenRegions reports whether a network fault is active on a link between two Regions.
 func (r *runner) hasFaultBetweenRegions(ctx context.Context) bool {
-	return slices.ContainsFunc(r.activeFaults(ctx), func(f fault.Rule) bool {
-		_, between := faultspec.LinkScopes(f.A, f.B)
+	return slices.ContainsFunc(r.activeFaults(ctx), func(rule fault.Rule) bool {
+		_, between := faultspec.LinkScopes(rule.A, rule.B)
 		return between
 	})
 }
@@ -189,12 +189,12 @@ func (r *runner) awaitsOnlyLinks(ctx context.Context) bool {
 	return true
 }
 
-// multiRegionKeyWrittenBy returns the ID of the multi-Region key that a request changes, or "". c may be nil.
-func (r *runner) multiRegionKeyWrittenBy(c *requestAction) string {
-	if c == nil || !isWrite(c.operation) {
+// multiRegionKeyWrittenBy returns the ID of the multi-Region key that a request changes, or "". ra may be nil.
+func (r *runner) multiRegionKeyWrittenBy(ra *requestAction) string {
+	if ra == nil || !isWrite(ra.operation) {
 		return ""
 	}
-	key, _ := json.Marshal(c.resolveInput(r.vars)["KeyId"]) // the step itself reports an error
+	key, _ := json.Marshal(ra.resolveInput(r.vars)["KeyId"]) // the step itself reports an error
 	return multiRegionKeyID.FindString(string(key))
 }
 
@@ -245,10 +245,10 @@ func (r *runner) linkWorks(status view.Status, l regionLink) bool {
 		}
 		return status.Regions[i].Region
 	}
-	hasFault := slices.ContainsFunc(status.Faults, func(f fault.Rule) bool {
-		a, b := regionLedBy(f.A), regionLedBy(f.B)
-		covers := l == regionLink{a, b} || (!f.OneWay && l == regionLink{b, a})
-		return covers && f.Kind != fault.Duplicate
+	hasFault := slices.ContainsFunc(status.Faults, func(rule fault.Rule) bool {
+		a, b := regionLedBy(rule.A), regionLedBy(rule.B)
+		covers := l == regionLink{a, b} || (!rule.OneWay && l == regionLink{b, a})
+		return covers && rule.Kind != fault.Duplicate
 	})
 	lacksLeader := slices.ContainsFunc(status.Regions, func(s view.RegionStatus) bool {
 		return isEnd(s.Region) && s.Leader == ""

@@ -97,7 +97,7 @@ func (r *runner) pending(ctx context.Context, region, text string) (lines []stri
 // awaitedUpdate finds the ends of an update that a Region waits for. That is one to the Region itself or, during a
 // rotation or a handoff, which need the other members, one between any two.
 func awaitedUpdate(members []adminapi.KeyState, region string) (from, to adminapi.KeyState, found bool) {
-	i := slices.IndexFunc(members, func(m adminapi.KeyState) bool { return m.Region == region })
+	i := slices.IndexFunc(members, func(s adminapi.KeyState) bool { return s.Region == region })
 	if i < 0 {
 		return from, to, false
 	}

@@ -142,15 +142,15 @@ type fixedLogs struct {
 
 func (fixedLogs) Supports(world.Feature) error { return nil }
 
-func (w fixedLogs) RaftTail(_ context.Context, node string, _ uint64) (adminapi.RaftTail, error) {
-	i := slices.Index(w.Nodes("us-east-1"), node)
+func (l fixedLogs) RaftTail(_ context.Context, node string, _ uint64) (adminapi.RaftTail, error) {
+	i := slices.Index(l.Nodes("us-east-1"), node)
 	switch {
 	case i < 0: // the leader, before the first step
 		return adminapi.RaftTail{}, nil
-	case i >= len(w.tails):
+	case i >= len(l.tails):
 		return adminapi.RaftTail{}, context.DeadlineExceeded
 	}
-	return w.tails[i], nil
+	return l.tails[i], nil
 }
 
 func TestLogConditionNeedsProof(t *testing.T) {

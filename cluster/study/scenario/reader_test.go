@@ -67,11 +67,11 @@ type awsLike struct{ world.Backend }
 func (awsLike) LagProfile() (lagprofile.Profile, error) { return lagprofile.Preset("aws-like") }
 
 // readSlowly plays a lesson, under the lag profile of the README's cluster if it is offered there.
-func readSlowly(t *testing.T, s *scenario.Scenario, w world.Backend, skip time.Duration) {
-	if scenario.SkipReason(s, awsLike{w}) == "" {
-		runOn(t, w, "lag aws-like")
+func readSlowly(t *testing.T, s *scenario.Scenario, b world.Backend, skip time.Duration) {
+	if scenario.SkipReason(s, awsLike{b}) == "" {
+		runOn(t, b, "lag aws-like")
 	}
-	report := scenario.RunInteractive(t.Context(), s, w, &slowReader{t: t, backend: w, pages: s.Parts(), skip: skip})
+	report := scenario.RunInteractive(t.Context(), s, b, &slowReader{t: t, backend: b, pages: s.Parts(), skip: skip})
 	if report.Verdict != scenario.Passed {
 		t.Errorf("verdict = %s (%s), want passed", report.Verdict, report.Reason)
 	}
@@ -83,14 +83,14 @@ func readSlowly(t *testing.T, s *scenario.Scenario, w world.Backend, skip time.D
 }
 
 // runOn runs steps that need only us-east-1, and that must pass.
-func runOn(t *testing.T, w world.Backend, steps string) {
+func runOn(t *testing.T, b world.Backend, steps string) {
 	t.Helper()
 	s, err := scenario.Parse("test", "title test\nregions us-east-1\n"+steps)
 	if err != nil {
 		t.Fatal(err)
 	}
 	var out bytes.Buffer
-	checkPassed(t, scenario.Run(t.Context(), s, w, &out, scenario.Options{}), &out)
+	checkPassed(t, scenario.Run(t.Context(), s, b, &out, scenario.Options{}), &out)
 }
 
 // TestSlowReader plays each lesson in the simulation or, if it cannot run there, on real nodes in virtual time.

@@ -77,15 +77,15 @@ func (p *parser) parseRequest(words []string) (action, error) {
 	}
 }
 
-func (c *requestAction) unexpectedWord(word string) error {
+func (ra *requestAction) unexpectedWord(word string) error {
 	if strings.HasPrefix(word, "#") {
 		return fmt.Errorf("unexpected word %q: %w", word, shorthand.ErrComment)
 	}
 	err := fmt.Errorf("unexpected word %q: expected Field=value, as ACCOUNT, as ROLE_ARN or with LEVEL", word)
-	if len(c.fields) == 0 {
+	if len(ra.fields) == 0 {
 		return err
 	}
-	name, _, _ := strings.Cut(c.fields[len(c.fields)-1], "=")
+	name, _, _ := strings.Cut(ra.fields[len(ra.fields)-1], "=")
 	return fmt.Errorf("%w; if it is part of %s, put double quotes around text that has spaces", err, name)
 }
 
@@ -188,16 +188,16 @@ func parseExpectation(words []string) (language.Expectation, error) {
 
 func (*requestAction) needs() []world.Feature { return nil }
 
-func (c *requestAction) run(ctx context.Context, r *runner) error {
-	input, err := json.Marshal(c.resolveInput(r.vars))
+func (ra *requestAction) run(ctx context.Context, r *runner) error {
+	input, err := json.Marshal(ra.resolveInput(r.vars))
 	if err != nil {
 		return err
 	}
-	req := newCall(r.expand(c.place), c.caller, c.operation, input)
-	req.Consistency = c.consistency
+	req := newCall(r.expand(ra.place), ra.caller, ra.operation, input)
+	req.Consistency = ra.consistency
 	req.Invocation = r.newInvocationID()
 	r.last = req
-	return c.send(ctx, r, req)
+	return ra.send(ctx, r, req)
 }
 
 // newCall returns a request to a Region or node. The caller is an account ID, the ARN of an IAM role, or "".
@@ -215,7 +215,7 @@ func newCall(place, caller, operation string, input []byte) world.Call {
 
 // send sends the request and checks the response. After a "lose the next answer" step, it replaces
 // the response with an Unavailable error.
-func (c *requestAction) send(ctx context.Context, r *runner, req world.Call) error {
+func (ra *requestAction) send(ctx context.Context, r *runner, req world.Call) error {
 	req.Session = r.sessions.tokenFor(req)
 	a, err := r.backend.Call(ctx, req)
 	if err != nil {
@@ -225,15 +225,15 @@ func (c *requestAction) send(ctx context.Context, r *runner, req world.Call) err
 		r.addCreatedKey(a.Output)
 	}
 	var imported struct{ KeyId, KeyMaterialId string }
-	if c.material != "" && json.Unmarshal(a.Output, &imported) == nil {
-		r.materials[cmp.Or(imported.KeyMaterialId, bareKeyID(imported.KeyId))] = c.material
+	if ra.material != "" && json.Unmarshal(a.Output, &imported) == nil {
+		r.materials[cmp.Or(imported.KeyMaterialId, bareKeyID(imported.KeyId))] = ra.material
 	}
 	if r.loseNext {
 		r.loseNext = false
 		a = world.Response{Code: world.Unavailable, Text: "the response was dropped by `lose the next answer`"}
 	}
 	r.sessions.keep(a.Session)
-	return c.handleResponse(ctx, r, req, a)
+	return ra.handleResponse(ctx, r, req, a)
 }
 
 // addCreatedKey lists the key of a CreateKey response in the report, unless an earlier attempt has returned it.
@@ -246,20 +246,20 @@ func (r *runner) addCreatedKey(output json.RawMessage) {
 }
 
 // handleResponse checks the response. It then explains a failure, or gives the answer if the step wants one.
-func (c *requestAction) handleResponse(ctx context.Context, r *runner, req world.Call, response world.Response) error {
-	if !c.expectsError {
+func (ra *requestAction) handleResponse(ctx context.Context, r *runner, req world.Call, response world.Response) error {
+	if !ra.expectsError {
 		r.hintAtRouting(req, response)
 	}
-	err := c.checkResponse(r, req, response)
+	err := ra.checkResponse(r, req, response)
 	if mismatch, ok := errors.AsType[*mismatchError](err); ok {
-		if hint := c.hint(r, response); hint != "" {
+		if hint := ra.hint(r, response); hint != "" {
 			mismatch.got += " (" + hint + ")"
 		}
-		c.hintAtFailure(ctx, r, req, response)
+		ra.hintAtFailure(ctx, r, req, response)
 	}
-	expectsAnyError := slices.ContainsFunc(c.expected, func(e language.Expectation) bool { return e.Code == anyError })
-	if err == nil && (c.asked || expectsAnyError) {
-		return c.answer(ctx, r, req, response)
+	expectsAnyError := slices.ContainsFunc(ra.expected, func(e language.Expectation) bool { return e.Code == anyError })
+	if err == nil && (ra.asked || expectsAnyError) {
+		return ra.answer(ctx, r, req, response)
 	}
 	return err
 }
@@ -267,14 +267,14 @@ func (c *requestAction) handleResponse(ctx context.Context, r *runner, req world
 // checkResponse checks the response against all expectations, then saves the captured fields. It also
 // leaves a summary of the response in r for the step's report, and the whole response if the options
 // ask for it.
-func (c *requestAction) checkResponse(r *runner, req world.Call, response world.Response) error {
+func (ra *requestAction) checkResponse(r *runner, req world.Call, response world.Response) error {
 	r.summary = Summarize(req.Region, req.Operation, response)
 	if r.options.Responses {
-		r.summary = summarize(req.Region, response, c.fieldsOfInterest(req.Operation))
+		r.summary = summarize(req.Region, response, ra.fieldsOfInterest(req.Operation))
 		r.response = &Response{Code: response.Code, Message: response.Text, Output: response.Output}
 	}
-	needsOutput := !c.asked || len(c.expected) > 0 || len(c.captures) > 0
-	if response.Code != "" && !c.expectsError && needsOutput {
+	needsOutput := !ra.asked || len(ra.expected) > 0 || len(ra.captures) > 0
+	if response.Code != "" && !ra.expectsError && needsOutput {
 		return &mismatchError{want: "success", got: formatOutcome(response)}
 	}
 	var out any
@@ -283,17 +283,17 @@ func (c *requestAction) checkResponse(r *runner, req world.Call, response world.
 			return fmt.Errorf("decode the %s response as JSON: %w", req.Operation, err)
 		}
 	}
-	for i, e := range c.expected {
+	for i, e := range ra.expected {
 		if err := r.recheckAssertion(req.Operation, e, out); err != nil {
 			return err
 		}
 		e.Path = responsepath.Canonical(req.Operation, e.Path)
 		if mismatch := checkExpectation(e, r, response, out); mismatch != nil {
-			mismatch.line = c.expectedAt[i]
+			mismatch.line = ra.expectedAt[i]
 			return mismatch
 		}
 	}
-	for _, s := range c.captures {
+	for _, s := range ra.captures {
 		s.path = responsepath.Canonical(req.Operation, s.path)
 		v, ok := jsonpath.At(out, s.path)
 		if !ok {
@@ -305,34 +305,34 @@ func (c *requestAction) checkResponse(r *runner, req world.Call, response world.
 }
 
 // checkExpectation returns nil if the response meets the expectation.
-func checkExpectation(e language.Expectation, r *runner, a world.Response, out any) *mismatchError {
+func checkExpectation(e language.Expectation, r *runner, resp world.Response, out any) *mismatchError {
 	if e.Code == "" {
 		if m := e.Check(out, r.vars); m != nil {
 			return &mismatchError{want: m.Want, got: m.Got}
 		}
 		return nil
 	}
-	codeMatches := a.Code == e.Code || (e.Code == anyError && a.Code != "")
+	codeMatches := resp.Code == e.Code || (e.Code == anyError && resp.Code != "")
 	switch {
-	case e.Code == world.Unavailable && unavailable(a):
-	case !codeMatches, !responsepath.MatchWildcard(a.Text, "…"+e.Message+"…"):
-		return &mismatchError{want: strings.TrimSpace("error " + e.Code + " " + e.Message), got: formatOutcome(a)}
+	case e.Code == world.Unavailable && unavailable(resp):
+	case !codeMatches, !responsepath.MatchWildcard(resp.Text, "…"+e.Message+"…"):
+		return &mismatchError{want: strings.TrimSpace("error " + e.Code + " " + e.Message), got: formatOutcome(resp)}
 	}
 	return nil
 }
 
 // unavailable reports whether the request got no response or a server-side error.
-func unavailable(a world.Response) bool {
-	return a.Code == world.Unavailable || a.Code == kmsapi.KMSInternalException ||
-		a.Code == kmsapi.DependencyTimeoutException
+func unavailable(r world.Response) bool {
+	return r.Code == world.Unavailable || r.Code == kmsapi.KMSInternalException ||
+		r.Code == kmsapi.DependencyTimeoutException
 }
 
 // formatOutcome formats a response as "success" or "error CODE MESSAGE".
-func formatOutcome(a world.Response) string {
-	if a.Code == "" {
+func formatOutcome(r world.Response) string {
+	if r.Code == "" {
 		return "success"
 	}
-	return strings.TrimSpace("error " + a.Code + " " + a.Text)
+	return strings.TrimSpace("error " + r.Code + " " + r.Text)
 }
 
 // retryAction resends the previous request with the same invocation ID, like an SDK retry.

@@ -86,9 +86,9 @@ type tamperingBackend struct {
 	change func(world.Call, *world.Response)
 }
 
-func (l tamperingBackend) Call(ctx context.Context, c world.Call) (world.Response, error) {
-	a, err := l.Backend.Call(ctx, c)
-	l.change(c, &a)
+func (b tamperingBackend) Call(ctx context.Context, c world.Call) (world.Response, error) {
+	a, err := b.Backend.Call(ctx, c)
+	b.change(c, &a)
 	return a, err
 }
 
@@ -105,19 +105,19 @@ func TestInvariantViolationsAreDetected(t *testing.T) {
 		got    string
 		change func(world.Call, *world.Response)
 	}{
-		{"two primaries", "primaries in us-east-1 and eu-west-1", func(c world.Call, a *world.Response) {
+		{"two primaries", "primaries in us-east-1 and eu-west-1", func(c world.Call, r *world.Response) {
 			if c.Operation == "DescribeKey" && c.Region == "eu-west-1" {
-				a.Output = bytes.ReplaceAll(a.Output, []byte(`"REPLICA"`), []byte(`"PRIMARY"`))
+				r.Output = bytes.ReplaceAll(r.Output, []byte(`"REPLICA"`), []byte(`"PRIMARY"`))
 			}
 		}},
-		{"does not decrypt", "$c does not decrypt in eu-west-1", func(c world.Call, a *world.Response) {
+		{"does not decrypt", "$c does not decrypt in eu-west-1", func(c world.Call, r *world.Response) {
 			if c.Operation == "Decrypt" && c.Region == "eu-west-1" {
-				*a = world.Response{Code: "InvalidCiphertextException"}
+				*r = world.Response{Code: "InvalidCiphertextException"}
 			}
 		}},
-		{"wrong plaintext", "wrong plaintext", func(c world.Call, a *world.Response) {
+		{"wrong plaintext", "wrong plaintext", func(c world.Call, r *world.Response) {
 			if c.Operation == "Decrypt" {
-				a.Output = json.RawMessage(`{"Plaintext":"AAAA"}`)
+				r.Output = json.RawMessage(`{"Plaintext":"AAAA"}`)
 			}
 		}},
 	} {
@@ -205,8 +205,8 @@ type cancelingBackend struct {
 	stop func()
 }
 
-func (s cancelingBackend) Call(ctx context.Context, _ world.Call) (world.Response, error) {
-	s.stop()
+func (b cancelingBackend) Call(ctx context.Context, _ world.Call) (world.Response, error) {
+	b.stop()
 	return world.Response{}, ctx.Err()
 }
 

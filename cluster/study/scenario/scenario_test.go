@@ -294,9 +294,9 @@ func TestInThisProcess(t *testing.T) {
 }
 
 // runAndClose runs a scenario and then closes the backend.
-func runAndClose(t *testing.T, s *scenario.Scenario, w world.Backend, out io.Writer) scenario.Report {
-	report := scenario.Run(t.Context(), s, w, out, scenario.Options{})
-	if err := w.Close(); err != nil {
+func runAndClose(t *testing.T, s *scenario.Scenario, b world.Backend, out io.Writer) scenario.Report {
+	report := scenario.Run(t.Context(), s, b, out, scenario.Options{})
+	if err := b.Close(); err != nil {
 		t.Error(err)
 	}
 	return report

@@ -55,8 +55,8 @@ func scriptLines(steps []step) (lines []string) {
 }
 
 // failureComment returns the shell comment for a request that is expected to fail, or "".
-func failureComment(c *requestAction) string {
-	for _, e := range c.expected {
+func failureComment(ra *requestAction) string {
+	for _, e := range ra.expected {
 		switch e.Code {
 		case "":
 		case anyError:

@@ -80,8 +80,8 @@ func saveNodeCommand(a *saveNodeAction) string {
 	return fmt.Sprintf(loop, a.name[1:], shellquote.Join(filter))
 }
 
-func forceFlag(m operatorOptions) string {
-	if m.force {
+func forceFlag(o operatorOptions) string {
+	if o.force {
 		return " --force"
 	}
 	return ""
@@ -89,19 +89,19 @@ func forceFlag(m operatorOptions) string {
 
 // awsCommand returns the AWS CLI command for a scenario's request. The fields are the unparsed Field=value words
 // from the scenario. If the scenario saves fields of the response, the command assigns them to shell variables.
-func awsCommand(c *requestAction, fields []string) string {
+func awsCommand(ra *requestAction, fields []string) string {
 	var b strings.Builder
-	if c.caller != "" { // the emulator accepts an account ID as an access key for that account
-		fmt.Fprintf(&b, "AWS_ACCESS_KEY_ID=%s ", c.caller)
+	if ra.caller != "" { // the emulator accepts an account ID as an access key for that account
+		fmt.Fprintf(&b, "AWS_ACCESS_KEY_ID=%s ", ra.caller)
 	}
-	region, _, _ := strings.Cut(c.place, "/") // a place is a Region, or a node such as "us-east-1/2"
-	fmt.Fprintf(&b, "aws kms %s --region %s", kebabCase(c.operation), region)
-	blobs := blobFields(c.operation)
+	region, _, _ := strings.Cut(ra.place, "/") // a place is a Region, or a node such as "us-east-1/2"
+	fmt.Fprintf(&b, "aws kms %s --region %s", kebabCase(ra.operation), region)
+	blobs := blobFields(ra.operation)
 	for _, word := range fields {
 		name, value, _ := strings.Cut(word, "=")
 		switch {
-		case c.shorthand[name] != nil: // expanded, because the AWS CLI's own shorthand is stricter
-			fmt.Fprintf(&b, " --%s %s", kebabCase(name), shellQuote(argumentText(c.input[name])))
+		case ra.shorthand[name] != nil: // expanded, because the AWS CLI's own shorthand is stricter
+			fmt.Fprintf(&b, " --%s %s", kebabCase(name), shellQuote(argumentText(ra.input[name])))
 		case strings.HasPrefix(value, "$") && slices.Contains(blobs, name): // a variable that holds base64
 			fmt.Fprintf(&b, " --%s %s", kebabCase(name), blobArgument(value))
 		case value == "true":
@@ -115,7 +115,7 @@ func awsCommand(c *requestAction, fields []string) string {
 			fmt.Fprintf(&b, " --%s %s", kebabCase(name), shellQuote(language.Unquote(value)))
 		}
 	}
-	return withCaptures(b.String(), c.operation, c.captures)
+	return withCaptures(b.String(), ra.operation, ra.captures)
 }
 
 // argumentText returns a string as it is, and any other decoded JSON value as JSON.

@@ -9,34 +9,34 @@ import (
 	"github.com/meridian-kms/meridian/cluster/study/scenario/world"
 )
 
-// SkipReason explains why backend w cannot run the scenario, or returns "" if it can.
-func SkipReason(s *Scenario, w world.Backend) string {
-	if err := CheckBackend(s, w); err != nil {
+// SkipReason explains why backend b cannot run the scenario, or returns "" if it can.
+func SkipReason(s *Scenario, b world.Backend) string {
+	if err := CheckBackend(s, b); err != nil {
 		return err.Error()
 	}
 	return ""
 }
 
-// CheckBackend returns an error if backend w cannot run the scenario.
-func CheckBackend(s *Scenario, w world.Backend) error {
-	if reason, ok := s.SkipReasons[w.Name()]; ok {
+// CheckBackend returns an error if backend b cannot run the scenario.
+func CheckBackend(s *Scenario, b world.Backend) error {
+	if reason, ok := s.SkipReasons[b.Name()]; ok {
 		return errors.New(reason)
 	}
 	for _, region := range s.Regions {
-		n := len(w.Nodes(region))
+		n := len(b.Nodes(region))
 		if n == 0 {
-			return missingRegionError(s, region, w.Regions())
+			return missingRegionError(s, region, b.Regions())
 		}
 		if err := checkNodeCount(s, region, n); err != nil {
 			return err
 		}
 	}
 	for _, f := range s.Needs() {
-		if err := w.Supports(f); err != nil {
+		if err := b.Supports(f); err != nil {
 			return err
 		}
 	}
-	if reason := lagConflict(s, w); reason != "" {
+	if reason := lagConflict(s, b); reason != "" {
 		return errors.New(reason)
 	}
 	return nil

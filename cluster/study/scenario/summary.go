@@ -33,18 +33,18 @@ func summaryFields(operation string) []string {
 }
 
 // Summarize returns an excerpt of a Region's response to a KMS request. It contains no plaintext.
-func Summarize(region, operation string, a world.Response) *ResponseSummary {
-	return summarize(region, a, summaryFields(operation))
+func Summarize(region, operation string, r world.Response) *ResponseSummary {
+	return summarize(region, r, summaryFields(operation))
 }
 
 // fieldsOfInterest returns the fields to show in a run that reveals responses: the defaults, the
 // result of a decryption, and every field that the step's "expect" lines check.
-func (c *requestAction) fieldsOfInterest(operation string) []string {
+func (ra *requestAction) fieldsOfInterest(operation string) []string {
 	paths := summaryFields(operation)
 	if operation == "Decrypt" {
 		paths = append(paths, "Plaintext")
 	}
-	for _, e := range c.expected {
+	for _, e := range ra.expected {
 		// A path that ends in "#" is a length, which is not a field of the response.
 		path := strings.TrimSuffix(responsepath.Canonical(operation, e.Path), ".#")
 		if path != "" && !slices.Contains(paths, path) {
@@ -55,12 +55,12 @@ func (c *requestAction) fieldsOfInterest(operation string) []string {
 }
 
 // summarize quotes the response's error, or the fields at paths. Without paths, it quotes KeyId.
-func summarize(region string, a world.Response, paths []string) *ResponseSummary {
-	if a.Code != "" {
-		return &ResponseSummary{Region: region, Text: strings.TrimSuffix(a.Code+": "+a.Text, ": "), Rejected: true}
+func summarize(region string, r world.Response, paths []string) *ResponseSummary {
+	if r.Code != "" {
+		return &ResponseSummary{Region: region, Text: strings.TrimSuffix(r.Code+": "+r.Text, ": "), Rejected: true}
 	}
 	var out any
-	if json.Unmarshal(a.Output, &out) != nil {
+	if json.Unmarshal(r.Output, &out) != nil {
 		return &ResponseSummary{Region: region}
 	}
 	if len(paths) == 0 {

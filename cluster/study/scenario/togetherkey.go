@@ -103,7 +103,9 @@ func (t *togetherAction) checkModeled(ctx context.Context, r *runner, k *startin
 		keystate.PendingReplicaDeletion,
 	}
 	for region, own := range k.members {
-		expires := func(m adminapi.Imported) bool { return isDue(m.ValidTo) && slices.Contains(own.Held, m.ID) }
+		expires := func(imported adminapi.Imported) bool {
+			return isDue(imported.ValidTo) && slices.Contains(own.Held, imported.ID)
+		}
 		switch {
 		case !slices.Contains(states, own.State):
 			return unmodeled("a key that is "+strings.Join(states, ", "), "%s in %s is %s", t.key, region, own.State)

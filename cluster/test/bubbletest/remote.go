@@ -54,25 +54,25 @@ func (c *Cluster) StartRemote(addr string, token trust.Token) *Remote {
 }
 
 // On powers the machine on. It does nothing if the machine is already running.
-func (g *Remote) On() {
-	for _, s := range g.services {
+func (r *Remote) On() {
+	for _, s := range r.services {
 		if s.cancel != nil {
 			continue
 		}
 		ctx, end := context.WithCancel(context.Background())
 		s.cancel = end
-		s.wg.Go(func() { g.serve(ctx, s) })
+		s.wg.Go(func() { r.serve(ctx, s) })
 	}
 }
 
-func (g *Remote) serve(ctx context.Context, s *service) {
+func (r *Remote) serve(ctx context.Context, s *service) {
 	for ctx.Err() == nil {
-		host := g.coordinator.Machines.Net.HostAt(g.Addr)
-		req := membership.JoinRequest{Region: s.region, Host: g.Addr, Network: host}
-		d, name, err := membership.JoinWithRetry(ctx, s.dir, g.token, req, g.coordinator.logf)
+		host := r.coordinator.Machines.Net.HostAt(r.Addr)
+		req := membership.JoinRequest{Region: s.region, Host: r.Addr, Network: host}
+		d, name, err := membership.JoinWithRetry(ctx, s.dir, r.token, req, r.coordinator.logf)
 		if err == nil {
 			nodeCtx, stop := context.WithCancel(ctx)
-			_, err = g.coordinator.runOnce(nodeCtx, s.machines, d, name, g.coordinator.log, func(config *node.Config) {
+			_, err = r.coordinator.runOnce(nodeCtx, s.machines, d, name, r.coordinator.log, func(config *node.Config) {
 				config.Stop = stop
 				s.setNode(name)
 			})
@@ -80,7 +80,7 @@ func (g *Remote) serve(ctx context.Context, s *service) {
 			s.setNode("")
 		}
 		if err != nil {
-			g.coordinator.logf("%s: %s: %v", g.Addr, s.region, err)
+			r.coordinator.logf("%s: %s: %v", r.Addr, s.region, err)
 		}
 		select {
 		case <-ctx.Done():
@@ -90,14 +90,14 @@ func (g *Remote) serve(ctx context.Context, s *service) {
 }
 
 // Off cuts the machine's power, if it is on. All data written so far survives.
-func (g *Remote) Off() {
-	for _, s := range g.services {
+func (r *Remote) Off() {
+	for _, s := range r.services {
 		s.mu.Lock()
 		name := s.node
 		s.mu.Unlock()
 		if name != "" {
 			if err := s.machines.CutPower(name, 100, rand.New(rand.NewPCG(0, 0))); err != nil {
-				g.coordinator.t.Error(err)
+				r.coordinator.t.Error(err)
 			}
 		}
 		if s.cancel != nil {
@@ -109,14 +109,14 @@ func (g *Remote) Off() {
 }
 
 // Wipe erases the machine's disk. The machine must be powered off.
-func (g *Remote) Wipe() {
-	g.services = nil
-	for _, region := range g.coordinator.File.Names() {
-		dir := filepath.Join(g.disk, region)
+func (r *Remote) Wipe() {
+	r.services = nil
+	for _, region := range r.coordinator.File.Names() {
+		dir := filepath.Join(r.disk, region)
 		if err := os.RemoveAll(dir); err != nil {
-			g.coordinator.t.Error(err)
+			r.coordinator.t.Error(err)
 		}
-		machines := g.coordinator.Machines.OnSameNetwork(layout.Dir(dir), g.Addr)
-		g.services = append(g.services, &service{region: region, dir: dir, machines: machines})
+		machines := r.coordinator.Machines.OnSameNetwork(layout.Dir(dir), r.Addr)
+		r.services = append(r.services, &service{region: region, dir: dir, machines: machines})
 	}
 }

@@ -264,19 +264,19 @@ func (c *cluster) startRemote(t *testing.T, remote *cluster, args ...string) rem
 }
 
 // stop shuts the node down with SIGTERM and waits for it to exit.
-func (a remoteNode) stop(t *testing.T) {
+func (n remoteNode) stop(t *testing.T) {
 	t.Helper()
-	_ = a.cmd.Process.Signal(syscall.SIGTERM)
-	a.awaitExit(t)
+	_ = n.cmd.Process.Signal(syscall.SIGTERM)
+	n.awaitExit(t)
 }
 
 // awaitExit waits for the node to exit and requires exit code 0.
-func (a remoteNode) awaitExit(t *testing.T) {
+func (n remoteNode) awaitExit(t *testing.T) {
 	t.Helper()
-	late := time.AfterFunc(commandTimeout, func() { _ = a.cmd.Process.Kill() })
+	late := time.AfterFunc(commandTimeout, func() { _ = n.cmd.Process.Kill() })
 	defer late.Stop()
-	if err := a.cmd.Wait(); err != nil {
-		t.Errorf("the node on the other machine: %v\n%s", err, a.stderr)
+	if err := n.cmd.Wait(); err != nil {
+		t.Errorf("the node on the other machine: %v\n%s", err, n.stderr)
 	}
 }
 

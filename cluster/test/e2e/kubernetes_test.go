@@ -95,11 +95,11 @@ func startAPIServer(t *testing.T, bin string) *apiServer {
 }
 
 // start runs a server until the test ends.
-func (k *apiServer) start(t *testing.T, name string, args ...string) {
+func (s *apiServer) start(t *testing.T, name string, args ...string) {
 	t.Helper()
 	var log bytes.Buffer
-	cmd := exec.CommandContext(t.Context(), filepath.Join(k.bin, name), args...)
-	cmd.Dir = k.dir
+	cmd := exec.CommandContext(t.Context(), filepath.Join(s.bin, name), args...)
+	cmd.Dir = s.dir
 	cmd.Stdout, cmd.Stderr = &log, &log
 	ok(t, cmd.Start())
 	t.Cleanup(func() {
@@ -111,11 +111,11 @@ func (k *apiServer) start(t *testing.T, name string, args ...string) {
 }
 
 // run runs kubectl, isolated from the user's configuration, and returns its stdout. A warning is an error.
-func (k *apiServer) run(args ...string) (string, error) {
-	cmd := exec.Command(filepath.Join(k.bin, "kubectl"), args...)
-	cmd.Args = append(cmd.Args, "--server=https://"+address(k.port), "--token="+k.token, "--warnings-as-errors",
-		"--certificate-authority="+filepath.Join(k.dir, "apiserver.crt"))
-	cmd.Env = []string{"HOME=" + k.dir}
+func (s *apiServer) run(args ...string) (string, error) {
+	cmd := exec.Command(filepath.Join(s.bin, "kubectl"), args...)
+	cmd.Args = append(cmd.Args, "--server=https://"+address(s.port), "--token="+s.token, "--warnings-as-errors",
+		"--certificate-authority="+filepath.Join(s.dir, "apiserver.crt"))
+	cmd.Env = []string{"HOME=" + s.dir}
 	var stderr bytes.Buffer
 	cmd.Stderr = &stderr
 	out, err := cmd.Output()
@@ -125,9 +125,9 @@ func (k *apiServer) run(args ...string) (string, error) {
 	return string(out), nil
 }
 
-func (k *apiServer) do(t *testing.T, args ...string) string {
+func (s *apiServer) do(t *testing.T, args ...string) string {
 	t.Helper()
-	out, err := k.run(args...)
+	out, err := s.run(args...)
 	ok(t, err)
 	return out
 }

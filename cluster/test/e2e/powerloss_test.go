@@ -122,20 +122,20 @@ type keyWriters struct {
 	created []string
 }
 
-func (l *keyWriters) run(t *testing.T, client kmstest.User) {
+func (w *keyWriters) run(t *testing.T, client kmstest.User) {
 	for {
 		out, err := client.CreateKey(t.Context(), &kms.CreateKeyInput{})
 		if err != nil {
 			return
 		}
-		l.mu.Lock()
-		l.created = append(l.created, *out.KeyMetadata.KeyId)
-		l.mu.Unlock()
+		w.mu.Lock()
+		w.created = append(w.created, *out.KeyMetadata.KeyId)
+		w.mu.Unlock()
 	}
 }
 
-func (l *keyWriters) keys() []string {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return append([]string(nil), l.created...)
+func (w *keyWriters) keys() []string {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return append([]string(nil), w.created...)
 }

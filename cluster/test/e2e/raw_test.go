@@ -38,20 +38,20 @@ type rawResponse struct {
 	body      map[string]any
 }
 
-func (c rawRequest) send(t *testing.T) rawResponse {
+func (r rawRequest) send(t *testing.T) rawResponse {
 	t.Helper()
-	req, err := http.NewRequestWithContext(t.Context(), http.MethodPost, "http://"+c.address+"/", strings.NewReader(c.body))
+	req, err := http.NewRequestWithContext(t.Context(), http.MethodPost, "http://"+r.address+"/", strings.NewReader(r.body))
 	ok(t, err)
 	req.Header.Set("Content-Type", "application/x-amz-json-1.1")
-	req.Header.Set("X-Amz-Target", c.target)
-	if c.invocation != "" {
-		req.Header.Set("Amz-Sdk-Invocation-Id", c.invocation)
+	req.Header.Set("X-Amz-Target", r.target)
+	if r.invocation != "" {
+		req.Header.Set("Amz-Sdk-Invocation-Id", r.invocation)
 	}
-	if !c.unsigned {
-		c.sign(t, req)
+	if !r.unsigned {
+		r.sign(t, req)
 	}
-	if c.change != nil {
-		c.change(req)
+	if r.change != nil {
+		r.change(req)
 	}
 	resp, err := http.DefaultClient.Do(req)
 	ok(t, err)
@@ -59,7 +59,7 @@ func (c rawRequest) send(t *testing.T) rawResponse {
 	return read(t, resp)
 }
 
-func (c rawRequest) sign(t *testing.T, req *http.Request) {
+func (r rawRequest) sign(t *testing.T, req *http.Request) {
 	t.Helper()
 	or := func(s, otherwise string) string {
 		if s == "" {
@@ -67,13 +67,13 @@ func (c rawRequest) sign(t *testing.T, req *http.Request) {
 		}
 		return s
 	}
-	at := c.at
+	at := r.at
 	if at.IsZero() {
 		at = time.Now()
 	}
-	hash := sha256.Sum256([]byte(c.body))
-	who := aws.Credentials{AccessKeyID: "test", SecretAccessKey: or(c.secret, "test")}
-	ok(t, v4.NewSigner().SignHTTP(t.Context(), who, req, hex.EncodeToString(hash[:]), or(c.service, "kms"), or(c.region, east), at))
+	hash := sha256.Sum256([]byte(r.body))
+	who := aws.Credentials{AccessKeyID: "test", SecretAccessKey: or(r.secret, "test")}
+	ok(t, v4.NewSigner().SignHTTP(t.Context(), who, req, hex.EncodeToString(hash[:]), or(r.service, "kms"), or(r.region, east), at))
 }
 
 func read(t *testing.T, resp *http.Response) rawResponse {

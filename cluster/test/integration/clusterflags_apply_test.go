@@ -171,16 +171,16 @@ func TestFinish(t *testing.T) {
 	work := enterWorkDir(t)
 	synctest.Test(t, func(t *testing.T) {
 		server := bubbletest.Serve(t, bubbletest.Options{}, "--regions", "us-east-1")
-		finish := func(o clusterflags.Flags, args, dropInAccount string, want ...string) {
+		finish := func(flags clusterflags.Flags, args, dropInAccount string, want ...string) {
 			t.Helper()
 			var printed notes
 			file := *server.Client().File
 			file.DropInAccount = dropInAccount
 			c := &operate.Cluster{Dir: server.Dir, File: &file, Program: server.Program, Note: printed.add}
-			must(t, load(&o, args))
-			must(t, o.CheckPlan(c))
-			must(t, o.Apply(t.Context(), c))
-			must(t, o.Finish(t.Context(), c))
+			must(t, load(&flags, args))
+			must(t, flags.CheckPlan(c))
+			must(t, flags.Apply(t.Context(), c))
+			must(t, flags.Finish(t.Context(), c))
 			if !slices.Equal(printed, want) {
 				t.Errorf("%s: got the notes %q, want %q", args, printed, want)
 			}

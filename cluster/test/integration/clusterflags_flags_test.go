@@ -80,14 +80,14 @@ func must(t *testing.T, err error) {
 }
 
 // load parses and loads the flags of `meridian up`.
-func load(o *clusterflags.Flags, args string) error {
+func load(flags *clusterflags.Flags, args string) error {
 	f := pflag.NewFlagSet("", pflag.ContinueOnError)
-	o.Register(f)
-	f.IntVar(&o.Nodes, "nodes", 0, "")
+	flags.Register(f)
+	f.IntVar(&flags.Nodes, "nodes", 0, "")
 	if err := f.Parse(strings.Fields(args)); err != nil {
 		return err
 	}
-	return o.Load()
+	return flags.Load()
 }
 
 func wantUsageError(t *testing.T, args string, err error, want string) {

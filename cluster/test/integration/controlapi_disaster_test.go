@@ -27,89 +27,89 @@ func withVirtualNodes(t *testing.T, nodes int, regions []string, test func(expla
 }
 
 // wantNoAdvice checks that the next step for the latest failure lacks a text.
-func (x explainer) wantNoAdvice(text string) {
-	x.t.Helper()
+func (ex explainer) wantNoAdvice(text string) {
+	ex.t.Helper()
 	var e controlapi.ExplainedRequest
-	kmstest.OK(x.t, json.Unmarshal([]byte(x.want("GET /explain", "", http.StatusOK, "")), &e))
+	kmstest.OK(ex.t, json.Unmarshal([]byte(ex.want("GET /explain", "", http.StatusOK, "")), &e))
 	if strings.Contains(e.Next, text) {
-		x.t.Errorf("the next step has %q: %s", text, e.Next)
+		ex.t.Errorf("the next step has %q: %s", text, e.Next)
 	}
 }
 
 func TestExplainWhileRegionIsDown(t *testing.T) {
-	withExplainer(t, func(x explainer) {
+	withExplainer(t, func(ex explainer) {
 		const down = `(?-s:^.*\n)cause: us-east-1 is down now\..*next: us-east-1/1: stopped.*meridian start us-east-1`
-		key := object{"KeyId": path.Base(x.key)}
-		single := x.kms("", root, east, "CreateKey", object{})("KeyMetadata.KeyId")
-		x.kms("", root, east, "CreateAlias", object{"AliasName": "alias/orders", "TargetKeyId": x.key})
-		x.kms("", root, east, "ReplicateKey", with(key, "ReplicaRegion", west))
-		x.want("POST /nodes/kill", `{"nodes": ["us-east-1"]}`, http.StatusOK, "")
+		key := object{"KeyId": path.Base(ex.key)}
+		single := ex.kms("", root, east, "CreateKey", object{})("KeyMetadata.KeyId")
+		ex.kms("", root, east, "CreateAlias", object{"AliasName": "alias/orders", "TargetKeyId": ex.key})
+		ex.kms("", root, east, "ReplicateKey", with(key, "ReplicaRegion", west))
+		ex.want("POST /nodes/kill", `{"nodes": ["us-east-1"]}`, http.StatusOK, "")
 
-		x.fails(kmsapi.KMSInvalidStateException, root, west, "UpdatePrimaryRegion", with(key, "PrimaryRegion", west), "region-loss")
-		x.wantExplained("", down)
-		x.wantNoAdvice("Send")
-		x.fails(kmsapi.NotFoundException, root, west, "EnableKeyRotation", object{"KeyId": x.key}, "region-loss")
-		x.wantNoAdvice("Send")
-		x.fails(kmsapi.NotFoundException, root, west, "DescribeKey", object{"KeyId": x.key},
-			"Pass "+strings.Replace(x.key, east, west, 1)+`\.$`)
-		x.fails(kmsapi.NotFoundException, root, west, "DescribeKey", object{"KeyId": single}, "It may be there")
-		x.wantNoAdvice("reset")
-		x.fails(kmsapi.NotFoundException, root, west, "DescribeKey", object{"KeyId": "alias/orders"}, "CreateAlias in eu-west-1")
-		x.kms("", root, west, "DisableKey", key)
-		x.fails(kmsapi.DisabledException, root, west, "Encrypt", with(key, "Plaintext", "eA=="), "Call EnableKey in eu-west-1")
-		x.wantExplained("", down)
+		ex.fails(kmsapi.KMSInvalidStateException, root, west, "UpdatePrimaryRegion", with(key, "PrimaryRegion", west), "region-loss")
+		ex.wantExplained("", down)
+		ex.wantNoAdvice("Send")
+		ex.fails(kmsapi.NotFoundException, root, west, "EnableKeyRotation", object{"KeyId": ex.key}, "region-loss")
+		ex.wantNoAdvice("Send")
+		ex.fails(kmsapi.NotFoundException, root, west, "DescribeKey", object{"KeyId": ex.key},
+			"Pass "+strings.Replace(ex.key, east, west, 1)+`\.$`)
+		ex.fails(kmsapi.NotFoundException, root, west, "DescribeKey", object{"KeyId": single}, "It may be there")
+		ex.wantNoAdvice("reset")
+		ex.fails(kmsapi.NotFoundException, root, west, "DescribeKey", object{"KeyId": "alias/orders"}, "CreateAlias in eu-west-1")
+		ex.kms("", root, west, "DisableKey", key)
+		ex.fails(kmsapi.DisabledException, root, west, "Encrypt", with(key, "Plaintext", "eA=="), "Call EnableKey in eu-west-1")
+		ex.wantExplained("", down)
 
-		x.fails(kmsapi.KMSInternalException, root, east, "ListKeys", object{}, "met these faults: us-east-1 is killed")
-		x.wantExplained("", down)
-		x.want("POST /nodes/start", `{"nodes": ["us-east-1"]}`, http.StatusOK, "")
-		x.wantExplained("", "cause: The request met these faults: us-east-1 is killed")
+		ex.fails(kmsapi.KMSInternalException, root, east, "ListKeys", object{}, "met these faults: us-east-1 is killed")
+		ex.wantExplained("", down)
+		ex.want("POST /nodes/start", `{"nodes": ["us-east-1"]}`, http.StatusOK, "")
+		ex.wantExplained("", "cause: The request met these faults: us-east-1 is killed")
 
-		x.want("POST /regions/us-east-1/stop", "{}", http.StatusNoContent, "")
-		x.fails(kmsapi.KMSInternalException, root, east, "ListKeys", object{}, "meridian start us-east-1")
-		x.wantNoAdvice("rule remove")
+		ex.want("POST /regions/us-east-1/stop", "{}", http.StatusNoContent, "")
+		ex.fails(kmsapi.KMSInternalException, root, east, "ListKeys", object{}, "meridian start us-east-1")
+		ex.wantNoAdvice("rule remove")
 	})
 }
 
 func TestExplainDuringOutageRule(t *testing.T) {
-	withExplainer(t, func(x explainer) {
-		key := object{"KeyId": path.Base(x.key)}
-		x.kms("", root, east, "ReplicateKey", with(key, "ReplicaRegion", west))
-		x.want("POST /rules", `{"effect": "outage", "region": "us-east-1"}`, http.StatusCreated, "")
-		x.fails(kmsapi.UnsupportedOperationException, root, west, "EnableKeyRotation", key, "us-east-1 is down now.*rule remove r1")
-		x.wantNoAdvice("Send")
+	withExplainer(t, func(ex explainer) {
+		key := object{"KeyId": path.Base(ex.key)}
+		ex.kms("", root, east, "ReplicateKey", with(key, "ReplicaRegion", west))
+		ex.want("POST /rules", `{"effect": "outage", "region": "us-east-1"}`, http.StatusCreated, "")
+		ex.fails(kmsapi.UnsupportedOperationException, root, west, "EnableKeyRotation", key, "us-east-1 is down now.*rule remove r1")
+		ex.wantNoAdvice("Send")
 	})
 }
 
 func TestExplainAfterRecovery(t *testing.T) {
-	withVirtualNodes(t, 1, []string{east, west}, func(x explainer) {
-		t, c := x.t, x.c
-		key := object{"KeyId": x.kms("", root, east, "CreateKey", object{"MultiRegion": true})("KeyMetadata.KeyId")}
-		single := object{"KeyId": x.kms("", root, east, "CreateKey", object{})("KeyMetadata.KeyId")}
-		x.kms("", root, east, "ReplicateKey", with(key, "ReplicaRegion", west))
+	withVirtualNodes(t, 1, []string{east, west}, func(ex explainer) {
+		t, c := ex.t, ex.c
+		key := object{"KeyId": ex.kms("", root, east, "CreateKey", object{"MultiRegion": true})("KeyMetadata.KeyId")}
+		single := object{"KeyId": ex.kms("", root, east, "CreateKey", object{})("KeyMetadata.KeyId")}
+		ex.kms("", root, east, "ReplicateKey", with(key, "ReplicaRegion", west))
 		time.Sleep(10 * time.Second)
 		kmstest.OK(t, c.Kill(t.Context(), east+"/1"))
 		kmstest.OK(t, os.Remove(string(c.Dir.Node(east+"/1")))) // a link to the simulated disk
-		x.fails(kmsapi.UnsupportedOperationException, root, west, "EnableKeyRotation", key, "meridian recover-region us-east-1")
+		ex.fails(kmsapi.UnsupportedOperationException, root, west, "EnableKeyRotation", key, "meridian recover-region us-east-1")
 
 		_, err := c.RecoverRegion(t.Context(), east, operate.RecoverOptions{Empty: true, Force: true})
 		kmstest.OK(t, err)
 		time.Sleep(30 * time.Second)
 		encrypt := with(key, "Plaintext", "eA==")
-		x.fails(kmsapi.DisabledException, root, east, "Encrypt", encrypt, "default policy.*next: `meridian doctor` warns.*policy")
-		x.wantExplained("", "cause: A recovery or restore of us-east-1")
-		x.wantNoAdvice("EnableKey")
-		x.fails(kmsapi.NotFoundException, root, east, "DescribeKey", single, "The recovery has lost it")
-		x.wantNoAdvice("reset")
+		ex.fails(kmsapi.DisabledException, root, east, "Encrypt", encrypt, "default policy.*next: `meridian doctor` warns.*policy")
+		ex.wantExplained("", "cause: A recovery or restore of us-east-1")
+		ex.wantNoAdvice("EnableKey")
+		ex.fails(kmsapi.NotFoundException, root, east, "DescribeKey", single, "The recovery has lost it")
+		ex.wantNoAdvice("reset")
 
-		x.kms("", root, east, "PutKeyPolicy", with(key, "Policy", `{"Statement": [`+allowRoot+`]}`))
-		x.fails(kmsapi.DisabledException, root, east, "Encrypt", encrypt, "next: Call EnableKey in us-east-1")
+		ex.kms("", root, east, "PutKeyPolicy", with(key, "Policy", `{"Statement": [`+allowRoot+`]}`))
+		ex.fails(kmsapi.DisabledException, root, east, "Encrypt", encrypt, "next: Call EnableKey in us-east-1")
 	})
 }
 
 func TestExplainDecapsulate(t *testing.T) {
-	withExplainer(t, func(x explainer) {
-		created := x.kms("", root, east, "CreateKey", object{"KeySpec": "ML_KEM_768", "KeyUsage": "ENCAPSULATE_DECAPSULATE"})
-		x.fails(kmsapi.InvalidCiphertextException, root, east, "Decapsulate", object{
+	withExplainer(t, func(ex explainer) {
+		created := ex.kms("", root, east, "CreateKey", object{"KeySpec": "ML_KEM_768", "KeyUsage": "ENCAPSULATE_DECAPSULATE"})
+		ex.fails(kmsapi.InvalidCiphertextException, root, east, "Decapsulate", object{
 			"KeyId":                      created("KeyMetadata.KeyId"),
 			"EncapsulationAlgorithm":     "ML_KEM",
 			"SharedSecretCiphertextBlob": make([]byte, 1087),
@@ -118,41 +118,41 @@ func TestExplainDecapsulate(t *testing.T) {
 }
 
 func TestRoleWaitsForElection(t *testing.T) {
-	withVirtualNodes(t, 5, []string{east}, func(x explainer) {
+	withVirtualNodes(t, 5, []string{east}, func(ex explainer) {
 		onRole := func(verb, role string, status int, want string) {
-			x.t.Helper()
-			x.want("POST /nodes/"+verb, `{"nodes": ["us-east-1/`+role+`"]}`, status, want)
+			ex.t.Helper()
+			ex.want("POST /nodes/"+verb, `{"nodes": ["us-east-1/`+role+`"]}`, status, want)
 		}
-		first := x.c.Leader(east)
+		first := ex.c.Leader(east)
 		onRole("kill", "leader", http.StatusOK, first)
 		onRole("start", "leader", http.StatusBadRequest, "("+first+")")
 		onRole("resume", "leader", http.StatusBadRequest, "write us-east-1 for all")
 		onRole("kill", "leader", http.StatusOK, "")
-		x.want("POST /faults", `{"kind": "partition", "a": "us-east-1/follower", "b": "us-east-1"}`, http.StatusCreated, "")
+		ex.want("POST /faults", `{"kind": "partition", "a": "us-east-1/follower", "b": "us-east-1"}`, http.StatusCreated, "")
 
 		time.Sleep(10 * time.Second) // the two nodes that remain connected cannot elect a leader
 		began := time.Now()
 		onRole("kill", "follower", http.StatusConflict, "no leader")
 		if waited := time.Since(began); waited >= time.Second {
-			x.t.Errorf("the command waited %v for an impossible election", waited)
+			ex.t.Errorf("the command waited %v for an impossible election", waited)
 		}
 	})
 }
 
 func TestShutdownEndsWaitForNode(t *testing.T) {
-	withVirtualNodes(t, 1, []string{east}, func(x explainer) {
-		kmstest.OK(x.t, x.c.Kill(x.t.Context(), east+"/1"))
+	withVirtualNodes(t, 1, []string{east}, func(ex explainer) {
+		kmstest.OK(ex.t, ex.c.Kill(ex.t.Context(), east+"/1"))
 		responded := make(chan struct{})
 		go func() {
 			defer close(responded)
-			_, _ = x.c.KMS(east).ListKeys(context.WithoutCancel(x.t.Context()), nil) // fails
+			_, _ = ex.c.KMS(east).ListKeys(context.WithoutCancel(ex.t.Context()), nil) // fails
 		}()
 		time.Sleep(100 * time.Millisecond)
 
 		began := time.Now()
-		kmstest.OK(x.t, x.c.Close())
+		kmstest.OK(ex.t, ex.c.Close())
 		if took := time.Since(began); took >= time.Second {
-			x.t.Errorf("the shutdown took %v of virtual time", took)
+			ex.t.Errorf("the shutdown took %v of virtual time", took)
 		}
 		<-responded
 	})

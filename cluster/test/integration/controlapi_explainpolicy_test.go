@@ -11,7 +11,7 @@ import (
 
 func TestExplainRejectedKeyPolicy(t *testing.T) {
 	const valid = `{"Statement": [` + allowRoot + `]}`
-	withExplainer(t, func(x explainer) {
+	withExplainer(t, func(ex explainer) {
 		for _, c := range []struct{ old, replacement, code, problem string }{
 			{":root", ":user/nobody", kmsapi.MalformedPolicyDocumentException, `line 1: \S+nobody: the identity file`},
 			{rootARN, "arn:aws:s3:::bucket", kmsapi.InvalidArnException, "line 1: statement 1: Invalid principal"},
@@ -20,36 +20,36 @@ func TestExplainRejectedKeyPolicy(t *testing.T) {
 		} {
 			for operation, in := range map[string]object{
 				"CreateKey":    {},
-				"PutKeyPolicy": {"KeyId": x.key},
-				"ReplicateKey": {"KeyId": x.key, "ReplicaRegion": west},
+				"PutKeyPolicy": {"KeyId": ex.key},
+				"ReplicateKey": {"KeyId": ex.key, "ReplicaRegion": west},
 			} {
 				in["Policy"] = strings.Replace(valid, c.old, c.replacement, 1)
-				x.kms(c.code, root, east, operation, in)
-				x.wantExplained("", "^"+operation+" "+c.code+".*problem: "+c.problem)
+				ex.kms(c.code, root, east, operation, in)
+				ex.wantExplained("", "^"+operation+" "+c.code+".*problem: "+c.problem)
 			}
 		}
 	})
 }
 
 func TestExplainRejectedSessionPolicy(t *testing.T) {
-	withExplainer(t, func(x explainer) {
-		x.deny(ann, "Encrypt", x.encryption())
+	withExplainer(t, func(ex explainer) {
+		ex.deny(ann, "Encrypt", ex.encryption())
 		in := &sts.AssumeRoleInput{RoleArn: new(partnerARN), RoleSessionName: new("ann"), Policy: new(`{"Typo": 1}`)}
-		if _, err := x.sts().AssumeRole(x.t.Context(), in); err == nil {
-			x.t.Fatal("AssumeRole accepted the policy, want an error")
+		if _, err := ex.sts().AssumeRole(ex.t.Context(), in); err == nil {
+			ex.t.Fatal("AssumeRole accepted the policy, want an error")
 		}
-		x.wantExplained("", `^AssumeRole MalformedPolicyDocument .*line 1: unknown element "Typo"`)
+		ex.wantExplained("", `^AssumeRole MalformedPolicyDocument .*line 1: unknown element "Typo"`)
 	})
 }
 
 func TestExplainEmptyConditions(t *testing.T) {
-	withExplainer(t, func(x explainer) {
+	withExplainer(t, func(ex explainer) {
 		const condition = `{"ArnNotLike": {"aws:SourceArn": []}}`
 		text := `{"Statement": {"Effect": "Allow", "Action": "*", "Resource": "*", "Condition": ` + condition + `}}`
-		x.kms("", x.session(sts.AssumeRoleInput{Policy: &text}), east, "Encrypt", x.encryption())
+		ex.kms("", ex.session(sts.AssumeRoleInput{Policy: &text}), east, "Encrypt", ex.encryption())
 
-		x.putPolicy(allowRoot, denyAll("kms:Encrypt", condition))
-		x.deny(root, "Encrypt", x.encryption())
-		x.wantExplained("", `explicit-deny.*ArnNotLike aws:SourceArn \[\]: it is absent`)
+		ex.putPolicy(allowRoot, denyAll("kms:Encrypt", condition))
+		ex.deny(root, "Encrypt", ex.encryption())
+		ex.wantExplained("", `explicit-deny.*ArnNotLike aws:SourceArn \[\]: it is absent`)
 	})
 }

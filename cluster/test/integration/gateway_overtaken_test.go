@@ -104,74 +104,74 @@ func withLateWrites(t *testing.T, regions []string, test func(*testing.T, *lateW
 	})
 }
 
-func (f *lateWrites) createKey() *string {
-	created, err := f.kms.CreateKey(f.t.Context(), &kms.CreateKeyInput{MultiRegion: new(true)})
-	kmstest.OK(f.t, err)
+func (w *lateWrites) createKey() *string {
+	created, err := w.kms.CreateKey(w.t.Context(), &kms.CreateKeyInput{MultiRegion: new(true)})
+	kmstest.OK(w.t, err)
 	return created.KeyMetadata.KeyId
 }
 
 // shortTimeout returns the context of a client that gives up after 300 ms.
-func (f *lateWrites) shortTimeout() context.Context {
-	ctx, cancel := context.WithTimeout(f.t.Context(), 300*time.Millisecond)
-	f.t.Cleanup(cancel)
+func (w *lateWrites) shortTimeout() context.Context {
+	ctx, cancel := context.WithTimeout(w.t.Context(), 300*time.Millisecond)
+	w.t.Cleanup(cancel)
 	return ctx
 }
 
 // giveUpWrite sends a write that the network holds. Its description is so long that it gets its own connection.
-func (f *lateWrites) giveUpWrite() {
-	f.mu.Lock()
-	f.holding = true
-	f.unsent = nil
-	f.mu.Unlock()
-	in := &kms.UpdateKeyDescriptionInput{KeyId: f.key, Description: new(strings.Repeat("x", 8192))}
-	if _, err := f.kms.UpdateKeyDescription(f.shortTimeout(), in); !errors.Is(err, context.DeadlineExceeded) {
-		f.t.Fatalf("the held write returned %v, want a timeout", err)
+func (w *lateWrites) giveUpWrite() {
+	w.mu.Lock()
+	w.holding = true
+	w.unsent = nil
+	w.mu.Unlock()
+	in := &kms.UpdateKeyDescriptionInput{KeyId: w.key, Description: new(strings.Repeat("x", 8192))}
+	if _, err := w.kms.UpdateKeyDescription(w.shortTimeout(), in); !errors.Is(err, context.DeadlineExceeded) {
+		w.t.Fatalf("the held write returned %v, want a timeout", err)
 	}
 	synctest.Wait()
 }
 
 // deliver lets the held write reach its node, and reports whether it took effect.
-func (f *lateWrites) deliver() bool {
-	f.mu.Lock()
-	conn, unsent := f.held.Conn, f.unsent
-	f.mu.Unlock()
+func (w *lateWrites) deliver() bool {
+	w.mu.Lock()
+	conn, unsent := w.held.Conn, w.unsent
+	w.mu.Unlock()
 	defer conn.Close()
-	kmstest.OK(f.t, conn.SetWriteDeadline(time.Time{}))
+	kmstest.OK(w.t, conn.SetWriteDeadline(time.Time{}))
 	_, err := conn.Write(unsent)
-	kmstest.OK(f.t, err)
+	kmstest.OK(w.t, err)
 	time.Sleep(2 * time.Second)
-	return *f.describe().Description != ""
+	return *w.describe().Description != ""
 }
 
-func (f *lateWrites) describe() *types.KeyMetadata {
-	described, err := f.kms.DescribeKey(f.t.Context(), &kms.DescribeKeyInput{KeyId: f.key})
-	kmstest.OK(f.t, err)
+func (w *lateWrites) describe() *types.KeyMetadata {
+	described, err := w.kms.DescribeKey(w.t.Context(), &kms.DescribeKeyInput{KeyId: w.key})
+	kmstest.OK(w.t, err)
 	return described.KeyMetadata
 }
 
 func TestOvertakenWriteHasNoEffect(t *testing.T) {
 	sizetest.Slow(t)
 	for name, overtake := range map[string]func(*lateWrites){
-		"by a write": func(f *lateWrites) { f.createKey() },
-		"by a rejected write": func(f *lateWrites) {
-			if _, err := f.kms.CancelKeyDeletion(f.t.Context(), &kms.CancelKeyDeletionInput{KeyId: f.key}); err == nil {
-				f.t.Fatal("CancelKeyDeletion succeeded")
+		"by a write": func(w *lateWrites) { w.createKey() },
+		"by a rejected write": func(w *lateWrites) {
+			if _, err := w.kms.CancelKeyDeletion(w.t.Context(), &kms.CancelKeyDeletionInput{KeyId: w.key}); err == nil {
+				w.t.Fatal("CancelKeyDeletion succeeded")
 			}
 		},
-		"under an earlier leader": func(f *lateWrites) {
-			f.createKey()
-			f.Faults(fault.Rule{Kind: fault.Partition, A: f.Leader(firstRegion), B: firstRegion})
+		"under an earlier leader": func(w *lateWrites) {
+			w.createKey()
+			w.Faults(fault.Rule{Kind: fault.Partition, A: w.Leader(firstRegion), B: firstRegion})
 			time.Sleep(3 * time.Second)
-			f.Faults()
+			w.Faults()
 			time.Sleep(3 * time.Second)
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			withLateWrites(t, []string{firstRegion}, func(t *testing.T, f *lateWrites) {
+			withLateWrites(t, []string{firstRegion}, func(t *testing.T, w *lateWrites) {
 				for range 3 { // the gateway moves on to another node
-					f.giveUpWrite()
-					overtake(f)
-					if tookEffect := f.deliver(); tookEffect {
+					w.giveUpWrite()
+					overtake(w)
+					if tookEffect := w.deliver(); tookEffect {
 						t.Fatal("the write took effect after a later one")
 					}
 				}
@@ -181,11 +181,11 @@ func TestOvertakenWriteHasNoEffect(t *testing.T) {
 }
 
 func TestLateWriteTakesEffectUnlessOvertaken(t *testing.T) {
-	withLateWrites(t, []string{firstRegion}, func(t *testing.T, f *lateWrites) {
-		f.giveUpWrite()
-		f.describe()
+	withLateWrites(t, []string{firstRegion}, func(t *testing.T, w *lateWrites) {
+		w.giveUpWrite()
+		w.describe()
 		time.Sleep(3 * time.Second)
-		if tookEffect := f.deliver(); !tookEffect {
+		if tookEffect := w.deliver(); !tookEffect {
 			t.Error("the write was refused, although only a read and probes came after it")
 		}
 	})
@@ -195,38 +195,38 @@ func TestLateWriteTakesEffectUnlessOvertaken(t *testing.T) {
 // before it proposes anything, and must not be rejected for a state that EnableKey then changes.
 func TestRejectionWaitsForAbandonedWrite(t *testing.T) {
 	sizetest.Slow(t)
-	withLateWrites(t, []string{firstRegion, "eu-west-1"}, func(t *testing.T, f *lateWrites) {
-		_, err := f.kms.DisableKey(t.Context(), &kms.DisableKeyInput{KeyId: f.key})
+	withLateWrites(t, []string{firstRegion, "eu-west-1"}, func(t *testing.T, w *lateWrites) {
+		_, err := w.kms.DisableKey(t.Context(), &kms.DisableKeyInput{KeyId: w.key})
 		kmstest.OK(t, err)
-		leader := f.Leader(firstRegion)
+		leader := w.Leader(firstRegion)
 		follower := firstRegion + "/1"
 		if follower == leader {
 			follower = firstRegion + "/2"
 		}
-		f.Faults(fault.Rule{Kind: fault.Partition, A: follower, B: firstRegion})
-		defer f.Faults()
+		w.Faults(fault.Rule{Kind: fault.Partition, A: follower, B: firstRegion})
+		defer w.Faults()
 
-		client := f.Client(leader)
-		if _, err := client.EnableKey(f.shortTimeout(), &kms.EnableKeyInput{KeyId: f.key}); err == nil {
+		client := w.Client(leader)
+		if _, err := client.EnableKey(w.shortTimeout(), &kms.EnableKeyInput{KeyId: w.key}); err == nil {
 			t.Fatal("EnableKey did not wait for the lease")
 		}
-		_, err = client.ReplicateKey(t.Context(), &kms.ReplicateKeyInput{KeyId: f.key, ReplicaRegion: new("eu-west-1")})
+		_, err = client.ReplicateKey(t.Context(), &kms.ReplicateKeyInput{KeyId: w.key, ReplicaRegion: new("eu-west-1")})
 		kmstest.OK(t, err)
 	})
 }
 
 func TestTimeoutsCostOtherClientsNothing(t *testing.T) {
 	sizetest.Slow(t)
-	withLateWrites(t, []string{firstRegion, "eu-west-1"}, func(t *testing.T, f *lateWrites) {
-		f.Faults(fault.Rule{Kind: fault.Delay, A: firstRegion, B: "eu-west-1", Latency: 400 * time.Millisecond})
-		defer f.Faults()
+	withLateWrites(t, []string{firstRegion, "eu-west-1"}, func(t *testing.T, w *lateWrites) {
+		w.Faults(fault.Rule{Kind: fault.Delay, A: firstRegion, B: "eu-west-1", Latency: 400 * time.Millisecond})
+		defer w.Faults()
 		replicate := func(ctx context.Context, key *string) error {
-			_, err := f.kms.ReplicateKey(ctx, &kms.ReplicateKeyInput{KeyId: key, ReplicaRegion: new("eu-west-1")})
+			_, err := w.kms.ReplicateKey(ctx, &kms.ReplicateKeyInput{KeyId: key, ReplicaRegion: new("eu-west-1")})
 			return err
 		}
 		virtualTime := func() time.Duration {
 			began := time.Now()
-			kmstest.OK(t, replicate(t.Context(), f.createKey()))
+			kmstest.OK(t, replicate(t.Context(), w.createKey()))
 			return time.Since(began).Round(100 * time.Millisecond)
 		}
 		alone := virtualTime()
@@ -236,7 +236,7 @@ func TestTimeoutsCostOtherClientsNothing(t *testing.T) {
 		defer other.Wait()
 		other.Go(func() {
 			for range 10 {
-				if err := replicate(f.shortTimeout(), f.key); err == nil {
+				if err := replicate(w.shortTimeout(), w.key); err == nil {
 					t.Error("the impatient client's write did not time out")
 				}
 			}

@@ -24,14 +24,14 @@ func (f *staleFixture) advance(d time.Duration) {
 }
 
 // neverStale checks that neither a rule nor eventual consistency changes a request's error code.
-func (f *staleFixture) neverStale(code string, q staleRequest) {
+func (f *staleFixture) neverStale(code string, r staleRequest) {
 	f.t.Helper()
 	f.only(rules.Rule{})
-	f.want(code, q)
+	f.want(code, r)
 	f.gateway.Rules().Clear()
 	kmstest.OK(f.t, f.gateway.EventualConsistency().Set(eventual.Settings{Window: stale.MaxAge}))
 	for range 10 {
-		f.want(code, q)
+		f.want(code, r)
 	}
 	f.gateway.EventualConsistency().Reset()
 }

@@ -81,8 +81,8 @@ func staleReq(op, format string, args ...any) staleRequest {
 	return staleRequest{op: op, body: fmt.Sprintf(format, args...)}
 }
 
-func (q staleRequest) in(region string) staleRequest  { q.region = region; return q }
-func (q staleRequest) as(account string) staleRequest { q.account = account; return q }
+func (r staleRequest) in(region string) staleRequest  { r.region = region; return r }
+func (r staleRequest) as(account string) staleRequest { r.account = account; return r }
 
 type staleResponse struct {
 	body, code string
@@ -97,15 +97,15 @@ func (r staleResponse) field(name string) string {
 	return value
 }
 
-func (f *staleFixture) sendTo(addr string, q staleRequest, header http.Header) (out staleResponse) {
+func (f *staleFixture) sendTo(addr string, s staleRequest, header http.Header) (out staleResponse) {
 	f.t.Helper()
-	r, err := awsjson.NewRequest(f.t.Context(), addr, q.op, []byte(q.body))
+	r, err := awsjson.NewRequest(f.t.Context(), addr, s.op, []byte(s.body))
 	kmstest.OK(f.t, err)
 	maps.Copy(r.Header, header)
 	r.Header.Set("Amz-Sdk-Invocation-Id", uuid.NewString())
 	r.Header.Set("X-Amz-Nonce", uuid.NewString()) // identical signed writes would be rejected as replays
-	signer := &sigv4.Signer{AccessKeyID: cmp.Or(q.account, "test"), Secret: "test", Region: cmp.Or(q.region, staleEast), Service: "kms"}
-	signer.Sign(r, []byte(q.body), time.Now())
+	signer := &sigv4.Signer{AccessKeyID: cmp.Or(s.account, "test"), Secret: "test", Region: cmp.Or(s.region, staleEast), Service: "kms"}
+	signer.Sign(r, []byte(s.body), time.Now())
 	resp, err := f.HTTP.Do(r)
 	kmstest.OK(f.t, err)
 	defer resp.Body.Close()
@@ -120,23 +120,23 @@ func (f *staleFixture) sendTo(addr string, q staleRequest, header http.Header) (
 	return out
 }
 
-func (f *staleFixture) send(q staleRequest) staleResponse {
+func (f *staleFixture) send(r staleRequest) staleResponse {
 	f.t.Helper()
-	return f.sendTo(f.addr, q, nil)
+	return f.sendTo(f.addr, r, nil)
 }
 
 // fresh sends a request through the cluster's own gateway, which has no rules.
-func (f *staleFixture) fresh(q staleRequest) staleResponse {
+func (f *staleFixture) fresh(r staleRequest) staleResponse {
 	f.t.Helper()
-	return f.sendTo(f.File.Addr(f.File.Port), q, nil)
+	return f.sendTo(f.File.Addr(f.File.Port), r, nil)
 }
 
 // want sends a request and checks its error code, which is empty for success.
-func (f *staleFixture) want(code string, q staleRequest) staleResponse {
+func (f *staleFixture) want(code string, s staleRequest) staleResponse {
 	f.t.Helper()
-	r := f.send(q)
+	r := f.send(s)
 	if r.code != code {
-		f.t.Fatalf("%s %s: got %s, want error code %q", q.op, q.body, r.body, code)
+		f.t.Fatalf("%s %s: got %s, want error code %q", s.op, s.body, r.body, code)
 	}
 	return r
 }

@@ -18,10 +18,10 @@ type correction struct {
 var corrections = []correction{
 	{
 		reason: "ListKeyRotations returns an empty list for keys that do not rotate, as at AWS",
-		apply: func(q *exchange) {
-			if q.Operation == "ListKeyRotations" && q.Error == "UnsupportedOperationException" {
-				q.Error = ""
-				q.Output = object{"Rotations": []any{}}
+		apply: func(e *exchange) {
+			if e.Operation == "ListKeyRotations" && e.Error == "UnsupportedOperationException" {
+				e.Error = ""
+				e.Output = object{"Rotations": []any{}}
 			}
 		},
 	},

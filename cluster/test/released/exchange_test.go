@@ -27,42 +27,42 @@ type exchange struct {
 }
 
 // send sends the exchange's request to endpoint and returns a copy with the new response.
-func (q exchange) send(client *http.Client, endpoint string) (exchange, error) {
-	q.Output, q.Error = nil, ""
-	body, err := json.Marshal(q.Input)
+func (e exchange) send(client *http.Client, endpoint string) (exchange, error) {
+	e.Output, e.Error = nil, ""
+	body, err := json.Marshal(e.Input)
 	if err != nil {
-		return q, err
+		return e, err
 	}
 	r, err := http.NewRequest(http.MethodPost, endpoint, bytes.NewReader(body))
 	if err != nil {
-		return q, err
+		return e, err
 	}
-	r.Header.Set("X-Amz-Target", "TrentService."+q.Operation)
+	r.Header.Set("X-Amz-Target", "TrentService."+e.Operation)
 	r.Header.Set("Content-Type", "application/x-amz-json-1.1")
 	hash := sha256.Sum256(body)
-	err = signer.NewSigner().SignHTTP(r.Context(), aws.Credentials{AccessKeyID: "test", SecretAccessKey: "test"}, r, hex.EncodeToString(hash[:]), "kms", q.Region, time.Now())
+	err = signer.NewSigner().SignHTTP(r.Context(), aws.Credentials{AccessKeyID: "test", SecretAccessKey: "test"}, r, hex.EncodeToString(hash[:]), "kms", e.Region, time.Now())
 	if err != nil {
-		return q, err
+		return e, err
 	}
 	resp, err := client.Do(r)
 	if err != nil {
-		return q, err
+		return e, err
 	}
 	defer resp.Body.Close()
 	text, err := io.ReadAll(resp.Body)
 	if err != nil {
-		return q, err
+		return e, err
 	}
 	if len(text) > 0 {
-		if err := json.Unmarshal(text, &q.Output); err != nil {
-			return q, fmt.Errorf("%s: %w", text, err)
+		if err := json.Unmarshal(text, &e.Output); err != nil {
+			return e, fmt.Errorf("%s: %w", text, err)
 		}
 	}
 	if resp.StatusCode != http.StatusOK {
-		code, _ := q.Output["__type"].(string)
-		q.Error, q.Output = code[strings.LastIndexByte(code, '#')+1:], nil
+		code, _ := e.Output["__type"].(string)
+		e.Error, e.Output = code[strings.LastIndexByte(code, '#')+1:], nil
 	}
-	return q, nil
+	return e, nil
 }
 
 // regressions lists the values of an earlier JSON response that are missing or different in a later

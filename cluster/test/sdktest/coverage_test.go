@@ -135,7 +135,9 @@ func statusOf(code string) int {
 	return 400
 }
 
-func (p pair) compare(q pair) int { return strings.Compare(p.operation+p.code, q.operation+q.code) }
+func (p pair) compare(other pair) int {
+	return strings.Compare(p.operation+p.code, other.operation+other.code)
+}
 
 // common reports whether any operation may return the error code without declaring it.
 // InvalidArnException is Meridian's own choice, and AWS returns NotAuthorizedException for its

@@ -56,26 +56,26 @@ func extendXKSTimeout(c *node.Config) {
 }
 
 // serve starts the XKS proxy and returns its credential.
-func (k *storeTester) serve() *types.XksProxyAuthenticationCredentialType {
-	k.t.Helper()
-	p, err := xksproxy.Open(k.proxy, "xks.example.com", slog.New(slog.DiscardHandler))
-	ok(k.t, err)
+func (s *storeTester) serve() *types.XksProxyAuthenticationCredentialType {
+	s.t.Helper()
+	p, err := xksproxy.Open(s.proxy, "xks.example.com", slog.New(slog.DiscardHandler))
+	ok(s.t, err)
 	l, err := net.Listen("tcp", "127.0.0.1:0")
-	ok(k.t, err)
-	ctx, ended := k.t.Context(), make(chan error, 1)
+	ok(s.t, err)
+	ctx, ended := s.t.Context(), make(chan error, 1)
 	go func() { ended <- p.Serve(ctx, l) }()
-	t := k.t // the next subtest overwrites k.t
+	t := s.t // the next subtest overwrites s.t
 	t.Cleanup(func() { ok(t, <-ended) })
-	ok(k.t, p.Route(l.Addr().String()).Save(k.routes, p.Host))
+	ok(s.t, p.Route(l.Addr().String()).Save(s.routes, p.Host))
 	c := p.Settings().Credentials[0]
 	return &types.XksProxyAuthenticationCredentialType{AccessKeyId: new(c.AccessKeyID), RawSecretAccessKey: new(c.Secret)}
 }
 
 // fault injects a fault into the XKS proxy while f runs.
-func (k *storeTester) fault(fault xksproxy.Fault, f func()) {
-	k.t.Helper()
+func (s *storeTester) fault(fault xksproxy.Fault, f func()) {
+	s.t.Helper()
 	for _, now := range []xksproxy.Fault{fault, ""} {
-		ok(k.t, xksproxy.Change(k.proxy, func(s *xksproxy.Settings) error {
+		ok(s.t, xksproxy.Change(s.proxy, func(s *xksproxy.Settings) error {
 			s.Fault = now
 			return nil
 		}))
@@ -86,38 +86,38 @@ func (k *storeTester) fault(fault xksproxy.Fault, f func()) {
 }
 
 // addDeadRoutes routes the given proxy host names to a closed port.
-func (k *storeTester) addDeadRoutes(hosts ...string) {
-	k.t.Helper()
+func (s *storeTester) addDeadRoutes(hosts ...string) {
+	s.t.Helper()
 	for _, host := range hosts {
-		ok(k.t, xks.Route{Address: "127.0.0.1:1"}.Save(k.routes, host))
+		ok(s.t, xks.Route{Address: "127.0.0.1:1"}.Save(s.routes, host))
 	}
 }
 
-func (k *storeTester) awaitState(id *string, state types.ConnectionStateType) *types.CustomKeyStoresListEntry {
-	k.t.Helper()
+func (s *storeTester) awaitState(id *string, state types.ConnectionStateType) *types.CustomKeyStoresListEntry {
+	s.t.Helper()
 	var entry types.CustomKeyStoresListEntry
-	k.fx.cluster.Eventually("the store is "+string(state), func() bool {
-		out := must[kms.DescribeCustomKeyStoresOutput](k.t)(k.client.DescribeCustomKeyStores(k.t.Context(), &kms.DescribeCustomKeyStoresInput{CustomKeyStoreId: id}))
+	s.fx.cluster.Eventually("the store is "+string(state), func() bool {
+		out := must[kms.DescribeCustomKeyStoresOutput](s.t)(s.client.DescribeCustomKeyStores(s.t.Context(), &kms.DescribeCustomKeyStoresInput{CustomKeyStoreId: id}))
 		entry = out.CustomKeyStores[0]
 		return entry.ConnectionState == state
 	})
 	return &entry
 }
 
-func (k *storeTester) connect(id *string) {
-	k.t.Helper()
-	must[kms.ConnectCustomKeyStoreOutput](k.t)(k.client.ConnectCustomKeyStore(k.t.Context(), &kms.ConnectCustomKeyStoreInput{CustomKeyStoreId: id}))
+func (s *storeTester) connect(id *string) {
+	s.t.Helper()
+	must[kms.ConnectCustomKeyStoreOutput](s.t)(s.client.ConnectCustomKeyStore(s.t.Context(), &kms.ConnectCustomKeyStoreInput{CustomKeyStoreId: id}))
 }
 
-func (k *storeTester) disconnect(id *string) {
-	k.t.Helper()
-	must[kms.DisconnectCustomKeyStoreOutput](k.t)(k.client.DisconnectCustomKeyStore(k.t.Context(), &kms.DisconnectCustomKeyStoreInput{CustomKeyStoreId: id}))
-	k.awaitState(id, types.ConnectionStateTypeDisconnected)
+func (s *storeTester) disconnect(id *string) {
+	s.t.Helper()
+	must[kms.DisconnectCustomKeyStoreOutput](s.t)(s.client.DisconnectCustomKeyStore(s.t.Context(), &kms.DisconnectCustomKeyStoreInput{CustomKeyStoreId: id}))
+	s.awaitState(id, types.ConnectionStateTypeDisconnected)
 }
 
 // wantError checks that the operation for the input's type fails with the error code.
-func (k *storeTester) wantError(code string, in any) {
-	k.t.Helper()
+func (s *storeTester) wantError(code string, in any) {
+	s.t.Helper()
 	operation := ""
 	switch in.(type) {
 	case *kms.CreateCustomKeyStoreInput:
@@ -143,7 +143,7 @@ func (k *storeTester) wantError(code string, in any) {
 	case *kms.EncryptInput:
 		operation = "Encrypt"
 	}
-	fails(k.t, k.client, operation, code, in)
+	fails(s.t, s.client, operation, code, in)
 }
 
 const (
@@ -151,9 +151,9 @@ const (
 	vpcElsewhere = "com.amazonaws.vpce.eu-west-1.vpce-svc-1"
 )
 
-func (k *storeTester) external(t *testing.T, credential *types.XksProxyAuthenticationCredentialType) {
-	k.t = t
-	k.addDeadRoutes("silent.example.com", "private.example.com")
+func (s *storeTester) external(t *testing.T, credential *types.XksProxyAuthenticationCredentialType) {
+	s.t = t
+	s.addDeadRoutes("silent.example.com", "private.example.com")
 	wrong := &types.XksProxyAuthenticationCredentialType{AccessKeyId: credential.AccessKeyId, RawSecretAccessKey: new("0123456789012345678901234567890123456789012=")}
 	external := func(change func(*kms.CreateCustomKeyStoreInput)) *kms.CreateCustomKeyStoreInput {
 		in := &kms.CreateCustomKeyStoreInput{
@@ -169,20 +169,20 @@ func (k *storeTester) external(t *testing.T, credential *types.XksProxyAuthentic
 			in.XksProxyUriPath, in.XksProxyVpcEndpointServiceName, in.XksProxyVpcEndpointServiceOwner = new("/private/kms/xks/v1"), new(service), new(account)
 		})
 	}
-	k.wantError("XksProxyIncorrectAuthenticationCredential", external(func(in *kms.CreateCustomKeyStoreInput) { in.XksProxyAuthenticationCredential = wrong }))
-	k.wantError("XksProxyInvalidConfiguration", external(func(in *kms.CreateCustomKeyStoreInput) { in.XksProxyUriPath = new("/other/kms/xks/v1") }))
-	k.wantError("XksProxyUriUnreachable", external(func(in *kms.CreateCustomKeyStoreInput) { in.XksProxyUriEndpoint = new("https://silent.example.com") }))
-	k.wantError("XksProxyVpcEndpointServiceNotFound", private("private", "unknown.example.com", vpcHere))
-	k.wantError("XksProxyVpcEndpointServiceInvalidConfiguration", private("private", "private.example.com", vpcElsewhere))
+	s.wantError("XksProxyIncorrectAuthenticationCredential", external(func(in *kms.CreateCustomKeyStoreInput) { in.XksProxyAuthenticationCredential = wrong }))
+	s.wantError("XksProxyInvalidConfiguration", external(func(in *kms.CreateCustomKeyStoreInput) { in.XksProxyUriPath = new("/other/kms/xks/v1") }))
+	s.wantError("XksProxyUriUnreachable", external(func(in *kms.CreateCustomKeyStoreInput) { in.XksProxyUriEndpoint = new("https://silent.example.com") }))
+	s.wantError("XksProxyVpcEndpointServiceNotFound", private("private", "unknown.example.com", vpcHere))
+	s.wantError("XksProxyVpcEndpointServiceInvalidConfiguration", private("private", "private.example.com", vpcElsewhere))
 	same := func(*kms.CreateCustomKeyStoreInput) {}
-	k.fault(xksproxy.Garbage, func() { k.wantError("XksProxyInvalidResponse", external(same)) })
+	s.fault(xksproxy.Garbage, func() { s.wantError("XksProxyInvalidResponse", external(same)) })
 
-	store := must[kms.CreateCustomKeyStoreOutput](t)(k.client.CreateCustomKeyStore(t.Context(), external(same))).CustomKeyStoreId
-	must[kms.CreateCustomKeyStoreOutput](t)(k.client.CreateCustomKeyStore(t.Context(), private("private", "private.example.com", vpcHere))) // a VPC endpoint's proxy need not be reachable yet
-	k.wantError("CustomKeyStoreNameInUse", external(same))
-	k.wantError("XksProxyUriInUse", external(func(in *kms.CreateCustomKeyStoreInput) { in.CustomKeyStoreName = new("again") }))
-	k.wantError("XksProxyUriEndpointInUse", private("again", "xks.example.com", "com.amazonaws.vpce.us-east-1.vpce-svc-2"))
-	k.wantError("XksProxyVpcEndpointServiceInUse", private("again", "unknown.example.com", vpcHere))
+	store := must[kms.CreateCustomKeyStoreOutput](t)(s.client.CreateCustomKeyStore(t.Context(), external(same))).CustomKeyStoreId
+	must[kms.CreateCustomKeyStoreOutput](t)(s.client.CreateCustomKeyStore(t.Context(), private("private", "private.example.com", vpcHere))) // a VPC endpoint's proxy need not be reachable yet
+	s.wantError("CustomKeyStoreNameInUse", external(same))
+	s.wantError("XksProxyUriInUse", external(func(in *kms.CreateCustomKeyStoreInput) { in.CustomKeyStoreName = new("again") }))
+	s.wantError("XksProxyUriEndpointInUse", private("again", "xks.example.com", "com.amazonaws.vpce.us-east-1.vpce-svc-2"))
+	s.wantError("XksProxyVpcEndpointServiceInUse", private("again", "unknown.example.com", vpcHere))
 
 	update := func(change func(*kms.UpdateCustomKeyStoreInput)) *kms.UpdateCustomKeyStoreInput {
 		in := &kms.UpdateCustomKeyStoreInput{CustomKeyStoreId: store}
@@ -195,19 +195,19 @@ func (k *storeTester) external(t *testing.T, credential *types.XksProxyAuthentic
 			in.XksProxyVpcEndpointServiceName, in.XksProxyVpcEndpointServiceOwner = new(service), new(account)
 		})
 	}
-	k.wantError("CustomKeyStoreNameInUse", update(func(in *kms.UpdateCustomKeyStoreInput) { in.NewCustomKeyStoreName = new("private") }))
-	k.wantError("XksProxyIncorrectAuthenticationCredential", update(func(in *kms.UpdateCustomKeyStoreInput) { in.XksProxyAuthenticationCredential = wrong }))
-	k.wantError("XksProxyInvalidConfiguration", update(func(in *kms.UpdateCustomKeyStoreInput) { in.XksProxyUriPath = new("/other/kms/xks/v1") }))
-	k.wantError("XksProxyUriUnreachable", update(func(in *kms.UpdateCustomKeyStoreInput) { in.XksProxyUriEndpoint = new("https://silent.example.com") }))
-	k.wantError("XksProxyUriInUse", update(func(in *kms.UpdateCustomKeyStoreInput) {
+	s.wantError("CustomKeyStoreNameInUse", update(func(in *kms.UpdateCustomKeyStoreInput) { in.NewCustomKeyStoreName = new("private") }))
+	s.wantError("XksProxyIncorrectAuthenticationCredential", update(func(in *kms.UpdateCustomKeyStoreInput) { in.XksProxyAuthenticationCredential = wrong }))
+	s.wantError("XksProxyInvalidConfiguration", update(func(in *kms.UpdateCustomKeyStoreInput) { in.XksProxyUriPath = new("/other/kms/xks/v1") }))
+	s.wantError("XksProxyUriUnreachable", update(func(in *kms.UpdateCustomKeyStoreInput) { in.XksProxyUriEndpoint = new("https://silent.example.com") }))
+	s.wantError("XksProxyUriInUse", update(func(in *kms.UpdateCustomKeyStoreInput) {
 		in.XksProxyUriEndpoint, in.XksProxyUriPath = new("https://private.example.com"), new("/private/kms/xks/v1")
 	}))
-	k.wantError("XksProxyUriEndpointInUse", update(func(in *kms.UpdateCustomKeyStoreInput) {
+	s.wantError("XksProxyUriEndpointInUse", update(func(in *kms.UpdateCustomKeyStoreInput) {
 		in.XksProxyUriEndpoint, in.XksProxyUriPath = new("https://private.example.com"), new("/other/kms/xks/v1")
 	}))
-	k.wantError("XksProxyVpcEndpointServiceInUse", toVPC("unknown.example.com", vpcHere))
-	k.wantError("XksProxyVpcEndpointServiceNotFound", toVPC("unknown.example.com", "com.amazonaws.vpce.us-east-1.vpce-svc-2"))
-	k.wantError("XksProxyVpcEndpointServiceInvalidConfiguration", toVPC("silent.example.com", vpcElsewhere))
+	s.wantError("XksProxyVpcEndpointServiceInUse", toVPC("unknown.example.com", vpcHere))
+	s.wantError("XksProxyVpcEndpointServiceNotFound", toVPC("unknown.example.com", "com.amazonaws.vpce.us-east-1.vpce-svc-2"))
+	s.wantError("XksProxyVpcEndpointServiceInvalidConfiguration", toVPC("silent.example.com", vpcElsewhere))
 	unreachable := toVPC("silent.example.com", "com.amazonaws.vpce.us-east-1.vpce-svc-2")
 	unreachable.NewCustomKeyStoreName, unreachable.XksProxyUriPath, unreachable.XksProxyAuthenticationCredential = new("moved"), new("/moved/kms/xks/v1"), wrong
 	back := update(func(in *kms.UpdateCustomKeyStoreInput) {
@@ -215,54 +215,54 @@ func (k *storeTester) external(t *testing.T, credential *types.XksProxyAuthentic
 		in.XksProxyAuthenticationCredential = credential
 	})
 	for _, in := range []*kms.UpdateCustomKeyStoreInput{unreachable, back} {
-		must[kms.UpdateCustomKeyStoreOutput](t)(k.client.UpdateCustomKeyStore(t.Context(), in))
+		must[kms.UpdateCustomKeyStoreOutput](t)(s.client.UpdateCustomKeyStore(t.Context(), in))
 	}
-	moved := must[kms.DescribeCustomKeyStoresOutput](t)(k.client.DescribeCustomKeyStores(t.Context(), &kms.DescribeCustomKeyStoresInput{CustomKeyStoreName: new("moved")})).CustomKeyStores[0]
+	moved := must[kms.DescribeCustomKeyStoresOutput](t)(s.client.DescribeCustomKeyStores(t.Context(), &kms.DescribeCustomKeyStoresInput{CustomKeyStoreName: new("moved")})).CustomKeyStores[0]
 	equal(t, "the store that was moved and came back", *moved.XksProxyConfiguration.UriEndpoint+*moved.XksProxyConfiguration.AccessKeyId, "https://xks.example.com"+*credential.AccessKeyId)
 
-	k.fault(xksproxy.Garbage, func() {
-		k.wantError("XksProxyInvalidResponse", update(func(in *kms.UpdateCustomKeyStoreInput) { in.XksProxyAuthenticationCredential = credential }))
-		k.connect(store)
-		equal(t, "ConnectionErrorCode", k.awaitState(store, types.ConnectionStateTypeFailed).ConnectionErrorCode, types.ConnectionErrorCodeTypeXksProxyInvalidResponse)
+	s.fault(xksproxy.Garbage, func() {
+		s.wantError("XksProxyInvalidResponse", update(func(in *kms.UpdateCustomKeyStoreInput) { in.XksProxyAuthenticationCredential = credential }))
+		s.connect(store)
+		equal(t, "ConnectionErrorCode", s.awaitState(store, types.ConnectionStateTypeFailed).ConnectionErrorCode, types.ConnectionErrorCodeTypeXksProxyInvalidResponse)
 	})
 
 	key := func(id string) *kms.CreateKeyInput {
 		return &kms.CreateKeyInput{Origin: types.OriginTypeExternalKeyStore, CustomKeyStoreId: store, XksKeyId: new(id)}
 	}
-	k.wantError("CustomKeyStoreInvalidState", key("key-1"))
-	k.wantError("CustomKeyStoreInvalidState", &kms.ConnectCustomKeyStoreInput{CustomKeyStoreId: store})
-	k.disconnect(store)
-	k.connect(store)
-	k.awaitState(store, types.ConnectionStateTypeConnected)
-	k.wantError("XksKeyNotFound", key("nobody"))
-	ok(t, xksproxy.Change(k.proxy, func(s *xksproxy.Settings) error {
+	s.wantError("CustomKeyStoreInvalidState", key("key-1"))
+	s.wantError("CustomKeyStoreInvalidState", &kms.ConnectCustomKeyStoreInput{CustomKeyStoreId: store})
+	s.disconnect(store)
+	s.connect(store)
+	s.awaitState(store, types.ConnectionStateTypeConnected)
+	s.wantError("XksKeyNotFound", key("nobody"))
+	ok(t, xksproxy.Change(s.proxy, func(s *xksproxy.Settings) error {
 		s.Key("key-2").Disabled = true
 		return nil
 	}))
-	k.wantError("XksKeyInvalidConfiguration", key("key-2"))
-	created := create(t, k.client, *key("key-1"))
+	s.wantError("XksKeyInvalidConfiguration", key("key-2"))
+	created := create(t, s.client, *key("key-1"))
 	equal(t, "the external key", *created.XksKeyConfiguration.Id, "key-1")
-	k.wantError("XksKeyAlreadyInUse", key("key-1"))
-	k.wantError("UnsupportedOperation", &kms.GenerateRandomInput{NumberOfBytes: new(int32(8)), CustomKeyStoreId: store})
-	k.wantError("CustomKeyStoreInvalidState", &kms.DeleteCustomKeyStoreInput{CustomKeyStoreId: func() *string {
+	s.wantError("XksKeyAlreadyInUse", key("key-1"))
+	s.wantError("UnsupportedOperation", &kms.GenerateRandomInput{NumberOfBytes: new(int32(8)), CustomKeyStoreId: store})
+	s.wantError("CustomKeyStoreInvalidState", &kms.DeleteCustomKeyStoreInput{CustomKeyStoreId: func() *string {
 		encrypt := &kms.EncryptInput{KeyId: created.KeyId, Plaintext: []byte("xks")}
-		blob := must[kms.EncryptOutput](t)(k.client.Encrypt(t.Context(), encrypt)).CiphertextBlob
-		must[kms.DecryptOutput](t)(k.client.Decrypt(t.Context(), &kms.DecryptInput{CiphertextBlob: blob}))
-		must[kms.ScheduleKeyDeletionOutput](t)(k.client.ScheduleKeyDeletion(t.Context(), &kms.ScheduleKeyDeletionInput{KeyId: created.KeyId}))
-		id := must[kms.CreateCustomKeyStoreOutput](t)(k.client.CreateCustomKeyStore(t.Context(), external(func(in *kms.CreateCustomKeyStoreInput) {
-			k.addDeadRoutes("failing.example.com")
+		blob := must[kms.EncryptOutput](t)(s.client.Encrypt(t.Context(), encrypt)).CiphertextBlob
+		must[kms.DecryptOutput](t)(s.client.Decrypt(t.Context(), &kms.DecryptInput{CiphertextBlob: blob}))
+		must[kms.ScheduleKeyDeletionOutput](t)(s.client.ScheduleKeyDeletion(t.Context(), &kms.ScheduleKeyDeletionInput{KeyId: created.KeyId}))
+		id := must[kms.CreateCustomKeyStoreOutput](t)(s.client.CreateCustomKeyStore(t.Context(), external(func(in *kms.CreateCustomKeyStoreInput) {
+			s.addDeadRoutes("failing.example.com")
 			in.CustomKeyStoreName, in.XksProxyUriEndpoint, in.XksProxyConnectivity = new("failing"), new("https://failing.example.com"), types.XksProxyConnectivityTypeVpcEndpointService
 			in.XksProxyVpcEndpointServiceName = new("com.amazonaws.vpce.us-east-1.vpce-svc-3")
 		}))).CustomKeyStoreId
-		k.connect(id)
-		equal(t, "ConnectionErrorCode", k.awaitState(id, types.ConnectionStateTypeFailed).ConnectionErrorCode, types.ConnectionErrorCodeTypeXksProxyNotReachable)
+		s.connect(id)
+		equal(t, "ConnectionErrorCode", s.awaitState(id, types.ConnectionStateTypeFailed).ConnectionErrorCode, types.ConnectionErrorCodeTypeXksProxyNotReachable)
 		return id
 	}()})
-	k.wantError("CustomKeyStoreHasCMKs", &kms.DeleteCustomKeyStoreInput{CustomKeyStoreId: store})
+	s.wantError("CustomKeyStoreHasCMKs", &kms.DeleteCustomKeyStoreInput{CustomKeyStoreId: store})
 }
 
-func (k *storeTester) hsms(t *testing.T, dir string) {
-	k.t = t
+func (s *storeTester) hsms(t *testing.T, dir string) {
+	s.t = t
 	const password = "a password of kmsuser"
 	cluster := func(backupOf string, zones int) *hsm.Cluster {
 		c, err := hsm.Create(dir, "us-east-1", backupOf, password, zones)
@@ -285,65 +285,65 @@ func (k *storeTester) hsms(t *testing.T, dir string) {
 		}
 	}
 	const nowhere = "cluster-aaaaaaaaaaa"
-	k.wantError("CloudHsmClusterNotFound", input("hsm", nowhere, first.TrustAnchor))
-	k.wantError("IncorrectTrustAnchor", input("hsm", first.ID, unrelated.TrustAnchor))
-	k.wantError("CloudHsmClusterInvalidConfiguration", input("hsm", small.ID, small.TrustAnchor))
-	store := must[kms.CreateCustomKeyStoreOutput](t)(k.client.CreateCustomKeyStore(t.Context(), input("hsm", first.ID, first.TrustAnchor))).CustomKeyStoreId
-	k.wantError("CloudHsmClusterInUse", input("again", copied.ID, copied.TrustAnchor))
+	s.wantError("CloudHsmClusterNotFound", input("hsm", nowhere, first.TrustAnchor))
+	s.wantError("IncorrectTrustAnchor", input("hsm", first.ID, unrelated.TrustAnchor))
+	s.wantError("CloudHsmClusterInvalidConfiguration", input("hsm", small.ID, small.TrustAnchor))
+	store := must[kms.CreateCustomKeyStoreOutput](t)(s.client.CreateCustomKeyStore(t.Context(), input("hsm", first.ID, first.TrustAnchor))).CustomKeyStoreId
+	s.wantError("CloudHsmClusterInUse", input("again", copied.ID, copied.TrustAnchor))
 
 	update := func(id string) *kms.UpdateCustomKeyStoreInput {
 		return &kms.UpdateCustomKeyStoreInput{CustomKeyStoreId: store, CloudHsmClusterId: new(id), KeyStorePassword: new(password)}
 	}
-	k.wantError("CloudHsmClusterNotFound", update(nowhere))
-	k.wantError("CloudHsmClusterNotRelated", update(unrelated.ID))
-	k.wantError("CloudHsmClusterInvalidConfiguration", update(copied.ID))
-	must[kms.UpdateCustomKeyStoreOutput](t)(k.client.UpdateCustomKeyStore(t.Context(), update(first.ID)))
+	s.wantError("CloudHsmClusterNotFound", update(nowhere))
+	s.wantError("CloudHsmClusterNotRelated", update(unrelated.ID))
+	s.wantError("CloudHsmClusterInvalidConfiguration", update(copied.ID))
+	must[kms.UpdateCustomKeyStoreOutput](t)(s.client.UpdateCustomKeyStore(t.Context(), update(first.ID)))
 
 	random := &kms.GenerateRandomInput{NumberOfBytes: new(int32(8)), CustomKeyStoreId: store}
-	k.wantError("CustomKeyStoreInvalidState", random)
+	s.wantError("CustomKeyStoreInvalidState", random)
 	down(first, true, 0, 1)
-	k.wantError("CloudHsmClusterInvalidConfiguration", &kms.ConnectCustomKeyStoreInput{CustomKeyStoreId: store})
+	s.wantError("CloudHsmClusterInvalidConfiguration", &kms.ConnectCustomKeyStoreInput{CustomKeyStoreId: store})
 	down(first, false, 0)
-	k.connect(store)
-	k.awaitState(store, types.ConnectionStateTypeConnected)
+	s.connect(store)
+	s.awaitState(store, types.ConnectionStateTypeConnected)
 	key := kms.CreateKeyInput{Origin: types.OriginTypeAwsCloudhsm, CustomKeyStoreId: store}
-	k.wantError("CloudHsmClusterInvalidConfiguration", &key)
-	k.wantError("CustomKeyStoreInvalidState", update(copied.ID))
+	s.wantError("CloudHsmClusterInvalidConfiguration", &key)
+	s.wantError("CustomKeyStoreInvalidState", update(copied.ID))
 	down(first, false, 1)
-	created := create(t, k.client, key)
+	created := create(t, s.client, key)
 	equal(t, "the cluster", *created.CloudHsmClusterId, first.ID)
-	equal(t, "random bytes", len(must[kms.GenerateRandomOutput](t)(k.client.GenerateRandom(t.Context(), random)).Plaintext), 8)
-	encrypted := must[kms.EncryptOutput](t)(k.client.Encrypt(t.Context(), &kms.EncryptInput{KeyId: created.KeyId, Plaintext: []byte("hsm")}))
-	decrypted := must[kms.DecryptOutput](t)(k.client.Decrypt(t.Context(), &kms.DecryptInput{CiphertextBlob: encrypted.CiphertextBlob}))
+	equal(t, "random bytes", len(must[kms.GenerateRandomOutput](t)(s.client.GenerateRandom(t.Context(), random)).Plaintext), 8)
+	encrypted := must[kms.EncryptOutput](t)(s.client.Encrypt(t.Context(), &kms.EncryptInput{KeyId: created.KeyId, Plaintext: []byte("hsm")}))
+	decrypted := must[kms.DecryptOutput](t)(s.client.Decrypt(t.Context(), &kms.DecryptInput{CiphertextBlob: encrypted.CiphertextBlob}))
 	equal(t, "the plaintext", string(decrypted.Plaintext), "hsm")
-	k.wantError("UnsupportedOperation", &kms.GetKeyRotationStatusInput{KeyId: created.KeyId})
-	k.wantError("UnsupportedOperation", &kms.ListKeyRotationsInput{KeyId: created.KeyId})
-	k.disconnect(store)
-	equal(t, "its key", describe(t, k.client, created.KeyId).KeyState, types.KeyStateUnavailable)
-	k.wantError("KMSInvalidState", &kms.EncryptInput{KeyId: created.KeyId, Plaintext: []byte("hsm")})
-	k.wantError("CustomKeyStoreInvalidState", &kms.DisconnectCustomKeyStoreInput{CustomKeyStoreId: store})
+	s.wantError("UnsupportedOperation", &kms.GetKeyRotationStatusInput{KeyId: created.KeyId})
+	s.wantError("UnsupportedOperation", &kms.ListKeyRotationsInput{KeyId: created.KeyId})
+	s.disconnect(store)
+	equal(t, "its key", describe(t, s.client, created.KeyId).KeyState, types.KeyStateUnavailable)
+	s.wantError("KMSInvalidState", &kms.EncryptInput{KeyId: created.KeyId, Plaintext: []byte("hsm")})
+	s.wantError("CustomKeyStoreInvalidState", &kms.DisconnectCustomKeyStoreInput{CustomKeyStoreId: store})
 
 	deletion := &kms.ScheduleKeyDeletionInput{KeyId: created.KeyId}
-	must[kms.ScheduleKeyDeletionOutput](t)(k.client.ScheduleKeyDeletion(t.Context(), deletion))
+	must[kms.ScheduleKeyDeletionOutput](t)(s.client.ScheduleKeyDeletion(t.Context(), deletion))
 	spare := input("spare", unrelated.ID, unrelated.TrustAnchor)
-	store = must[kms.CreateCustomKeyStoreOutput](t)(k.client.CreateCustomKeyStore(t.Context(), spare)).CustomKeyStoreId
-	_, err := k.client.DeleteCustomKeyStore(t.Context(), &kms.DeleteCustomKeyStoreInput{CustomKeyStoreId: store})
+	store = must[kms.CreateCustomKeyStoreOutput](t)(s.client.CreateCustomKeyStore(t.Context(), spare)).CustomKeyStoreId
+	_, err := s.client.DeleteCustomKeyStore(t.Context(), &kms.DeleteCustomKeyStoreInput{CustomKeyStoreId: store})
 	ok(t, err)
 }
 
-func (k *storeTester) lists(t *testing.T) {
-	k.t = t
+func (s *storeTester) lists(t *testing.T) {
+	s.t = t
 	nobody := new("cks-1234567890abcdef0")
-	k.wantError("CustomKeyStoreNotFound", &kms.UpdateCustomKeyStoreInput{CustomKeyStoreId: nobody})
-	k.wantError("CustomKeyStoreNotFound", &kms.ConnectCustomKeyStoreInput{CustomKeyStoreId: nobody})
-	k.wantError("CustomKeyStoreNotFound", &kms.DisconnectCustomKeyStoreInput{CustomKeyStoreId: nobody})
-	k.wantError("CustomKeyStoreNotFound", &kms.DeleteCustomKeyStoreInput{CustomKeyStoreId: nobody})
-	k.wantError("CustomKeyStoreNotFound", &kms.DescribeCustomKeyStoresInput{CustomKeyStoreName: new("nobody")})
-	k.wantError("CustomKeyStoreNotFound", &kms.CreateKeyInput{Origin: types.OriginTypeAwsCloudhsm, CustomKeyStoreId: nobody})
-	k.wantError("InvalidMarker", &kms.DescribeCustomKeyStoresInput{Marker: new("nothing")})
+	s.wantError("CustomKeyStoreNotFound", &kms.UpdateCustomKeyStoreInput{CustomKeyStoreId: nobody})
+	s.wantError("CustomKeyStoreNotFound", &kms.ConnectCustomKeyStoreInput{CustomKeyStoreId: nobody})
+	s.wantError("CustomKeyStoreNotFound", &kms.DisconnectCustomKeyStoreInput{CustomKeyStoreId: nobody})
+	s.wantError("CustomKeyStoreNotFound", &kms.DeleteCustomKeyStoreInput{CustomKeyStoreId: nobody})
+	s.wantError("CustomKeyStoreNotFound", &kms.DescribeCustomKeyStoresInput{CustomKeyStoreName: new("nobody")})
+	s.wantError("CustomKeyStoreNotFound", &kms.CreateKeyInput{Origin: types.OriginTypeAwsCloudhsm, CustomKeyStoreId: nobody})
+	s.wantError("InvalidMarker", &kms.DescribeCustomKeyStoresInput{Marker: new("nothing")})
 
 	count := 0
-	pages := kms.NewDescribeCustomKeyStoresPaginator(k.client, &kms.DescribeCustomKeyStoresInput{Limit: new(int32(1))})
+	pages := kms.NewDescribeCustomKeyStoresPaginator(s.client, &kms.DescribeCustomKeyStoresInput{Limit: new(int32(1))})
 	for pages.HasMorePages() {
 		page := must[kms.DescribeCustomKeyStoresOutput](t)(pages.NextPage(t.Context()))
 		count += len(page.CustomKeyStores)
@@ -351,7 +351,7 @@ func (k *storeTester) lists(t *testing.T) {
 	equal(t, "stores", count, 4)
 	fill := func(i int) *kms.CreateCustomKeyStoreInput {
 		host := string(rune('a'+i)) + ".example.com"
-		k.addDeadRoutes(host)
+		s.addDeadRoutes(host)
 		return &kms.CreateCustomKeyStoreInput{
 			CustomKeyStoreName: new(host), CustomKeyStoreType: types.CustomKeyStoreTypeExternalKeyStore, XksProxyConnectivity: types.XksProxyConnectivityTypeVpcEndpointService,
 			XksProxyUriEndpoint: new("https://" + host), XksProxyUriPath: new("/kms/xks/v1"), XksProxyVpcEndpointServiceName: new("com.amazonaws.vpce.us-east-1.vpce-svc-1" + string(rune('a'+i))),
@@ -360,8 +360,8 @@ func (k *storeTester) lists(t *testing.T) {
 	}
 	var last *string
 	for i := range 10 - count {
-		last = must[kms.CreateCustomKeyStoreOutput](t)(k.client.CreateCustomKeyStore(t.Context(), fill(i))).CustomKeyStoreId
+		last = must[kms.CreateCustomKeyStoreOutput](t)(s.client.CreateCustomKeyStore(t.Context(), fill(i))).CustomKeyStoreId
 	}
-	k.wantError("LimitExceeded", fill(10))
-	must[kms.DeleteCustomKeyStoreOutput](t)(k.client.DeleteCustomKeyStore(t.Context(), &kms.DeleteCustomKeyStoreInput{CustomKeyStoreId: last}))
+	s.wantError("LimitExceeded", fill(10))
+	must[kms.DeleteCustomKeyStoreOutput](t)(s.client.DeleteCustomKeyStore(t.Context(), &kms.DeleteCustomKeyStoreInput{CustomKeyStoreId: last}))
 }

@@ -77,12 +77,12 @@ type mac struct {
 }
 
 // Generate computes the MAC of a message. It implements primitive.MAC.
-func (c mac) Generate(algorithm string, message []byte) (code []byte, err error) {
-	if algorithm != c.algorithm {
+func (m mac) Generate(algorithm string, message []byte) (code []byte, err error) {
+	if algorithm != m.algorithm {
 		return nil, primitive.ErrAlgorithm
 	}
-	err = c.material.Use(func(key []byte) error {
-		h := hmac.New(c.hash, key)
+	err = m.material.Use(func(key []byte) error {
+		h := hmac.New(m.hash, key)
 		h.Write(message)
 		code = h.Sum(nil)
 		return nil
@@ -91,8 +91,8 @@ func (c mac) Generate(algorithm string, message []byte) (code []byte, err error)
 }
 
 // Verify implements primitive.MAC.
-func (c mac) Verify(algorithm string, message, code []byte) error {
-	want, err := c.Generate(algorithm, message)
+func (m mac) Verify(algorithm string, message, code []byte) error {
+	want, err := m.Generate(algorithm, message)
 	if err != nil {
 		return err
 	}

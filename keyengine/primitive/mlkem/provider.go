@@ -152,25 +152,25 @@ type prepared struct {
 }
 
 // Encapsulate implements primitive.KEM.
-func (k prepared) Encapsulate(rand io.Reader) (secret, ciphertext []byte, err error) {
-	seed := make([]byte, k.scheme.EncapsulationSeedSize())
+func (p prepared) Encapsulate(rand io.Reader) (secret, ciphertext []byte, err error) {
+	seed := make([]byte, p.scheme.EncapsulationSeedSize())
 	defer clear(seed)
 	if _, err := io.ReadFull(rand, seed); err != nil {
 		return nil, nil, fmt.Errorf("read randomness: %w", err)
 	}
-	err = k.key.Use(func(key keyPair) (err error) {
-		ciphertext, secret, err = k.scheme.EncapsulateDeterministically(key.public, seed)
+	err = p.key.Use(func(key keyPair) (err error) {
+		ciphertext, secret, err = p.scheme.EncapsulateDeterministically(key.public, seed)
 		return err
 	})
 	return secret, ciphertext, err
 }
 
 // Decapsulate implements primitive.KEM.
-func (k prepared) Decapsulate(ciphertext []byte) ([]byte, error) {
-	if len(ciphertext) != k.scheme.CiphertextSize() {
+func (p prepared) Decapsulate(ciphertext []byte) ([]byte, error) {
+	if len(ciphertext) != p.scheme.CiphertextSize() {
 		return nil, primitive.ErrOpen
 	}
-	return primitive.With(k.key, func(key keyPair) ([]byte, error) {
-		return k.scheme.Decapsulate(key.private, ciphertext)
+	return primitive.With(p.key, func(key keyPair) ([]byte, error) {
+		return p.scheme.Decapsulate(key.private, ciphertext)
 	})
 }

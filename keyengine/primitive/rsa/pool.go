@@ -246,7 +246,7 @@ func (p *Pool) deliver(spec string, result keyResult) {
 }
 
 func (p *Pool) provider(spec string) primitive.Provider {
-	i := slices.IndexFunc(p.config.Providers, func(q primitive.Provider) bool { return q.Spec() == spec })
+	i := slices.IndexFunc(p.config.Providers, func(prov primitive.Provider) bool { return prov.Spec() == spec })
 	if i < 0 {
 		return nil
 	}

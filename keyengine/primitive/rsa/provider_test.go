@@ -19,7 +19,7 @@ import (
 // generation is slow.
 type cached struct{ provider.Provider }
 
-func (k cached) Generate(rand io.Reader) (primitive.Material, error) {
+func (c cached) Generate(rand io.Reader) (primitive.Material, error) {
 	var got, one [8]byte
 	if _, err := io.ReadFull(rand, got[:]); err != nil {
 		return primitive.Material{}, err
@@ -29,11 +29,11 @@ func (k cached) Generate(rand io.Reader) (primitive.Material, error) {
 	if got == one {
 		which = 0
 	}
-	raw, err := rsatest.Key(k.Spec(), which)
+	raw, err := rsatest.Key(c.Spec(), which)
 	if err != nil {
 		return primitive.Material{}, err
 	}
-	return k.Import(raw)
+	return c.Import(raw)
 }
 
 func newCached(bits int) cached { return cached{provider.Provider{Bits: bits}} }

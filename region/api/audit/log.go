@@ -112,14 +112,14 @@ type queueItem struct {
 	size  int64 // estimated memory retained, in bytes
 }
 
-func (n *queueItem) requestID() string {
+func (q *queueItem) requestID() string {
 	switch {
-	case n.event != nil:
-		return n.event.Caller.RequestID
-	case n.sts != nil:
-		return n.sts.RequestID
+	case q.event != nil:
+		return q.event.Caller.RequestID
+	case q.sts != nil:
+		return q.sts.RequestID
 	}
-	return n.call.Call.RequestID
+	return q.call.Call.RequestID
 }
 
 // Record queues an audit record for c. It never blocks: if the queue is full, the record is dropped
@@ -128,19 +128,19 @@ func (l *Log) Record(c Call) {
 	l.enqueue(&queueItem{call: c, size: int64(2*len(c.Call.Raw.Body) + 1024)})
 }
 
-func (l *Log) enqueue(n *queueItem) {
+func (l *Log) enqueue(q *queueItem) {
 	l.closing.RLock()
 	defer l.closing.RUnlock()
 	l.enqueued.Add(1)
-	if !l.closed && l.queuedBytes.Add(n.size) <= l.config.MaxQueued {
+	if !l.closed && l.queuedBytes.Add(q.size) <= l.config.MaxQueued {
 		select {
-		case l.queue <- n:
+		case l.queue <- q:
 			return
 		default:
 		}
 	}
 	if !l.closed {
-		l.queuedBytes.Add(-n.size)
+		l.queuedBytes.Add(-q.size)
 	}
 	l.handled.Add(1)
 	l.lost.Add(1)
@@ -272,25 +272,25 @@ func (l *Log) write(files *files) {
 	}
 }
 
-// record appends the audit record for n to b. If encoding panics, only that record is lost.
-func (l *Log) record(b []byte, r *recorder, n *queueItem) (more []byte) {
-	l.queuedBytes.Add(-n.size)
+// record appends the audit record for q to b. If encoding panics, only that record is lost.
+func (l *Log) record(b []byte, r *recorder, q *queueItem) (more []byte) {
+	l.queuedBytes.Add(-q.size)
 	end := r.end
 	defer func() {
 		if p := recover(); p != nil {
-			l.config.Logger.Error("cannot encode an audit record", "request", n.requestID(), panics.Details(p))
+			l.config.Logger.Error("cannot encode an audit record", "request", q.requestID(), panics.Details(p))
 			more, r.end = b, end
 			l.lost.Add(1)
 			l.total.Add(1)
 		}
 	}()
 	switch {
-	case n.event != nil:
-		return r.appendEvent(b, n.event)
-	case n.sts != nil:
-		return r.appendSTS(b, n.sts)
+	case q.event != nil:
+		return r.appendEvent(b, q.event)
+	case q.sts != nil:
+		return r.appendSTS(b, q.sts)
 	}
-	return r.appendCall(b, &n.call)
+	return r.appendCall(b, &q.call)
 }
 
 // appendLoss appends an AuditRecordsLost record with the number of dropped records.

@@ -102,9 +102,9 @@ func ownersOf(keys []resource, caller string) (owners []string) {
 	return owners
 }
 
-// denied reports whether f is AccessDeniedException, which is not logged to the key owner's
+// denied reports whether err is AccessDeniedException, which is not logged to the key owner's
 // account.
-func denied(f *kmsapi.Error) bool { return f != nil && f.Code == kmsapi.AccessDeniedException }
+func denied(err *kmsapi.Error) bool { return err != nil && err.Code == kmsapi.AccessDeniedException }
 
 // recordedCode returns CloudTrail's spelling of an API error code.
 func recordedCode(code string) string {

@@ -128,30 +128,30 @@ type Response struct {
 }
 
 // Handle authenticates, validates and executes one KMS request, and reports its outcome to the log and
-// the observer. A panic in Dispatch becomes an internal error response. If q provides it, the
-// response reuses the header map q.Answer.
-func (h *Handler) Handle(ctx context.Context, q Request) Response {
+// the observer. A panic in Dispatch becomes an internal error response. If r provides it, the
+// response reuses the header map r.Answer.
+func (h *Handler) Handle(ctx context.Context, r Request) Response {
 	start := time.Now()
-	if q.ID == "" {
-		q.ID = h.config.RequestID()
+	if r.ID == "" {
+		r.ID = h.config.RequestID()
 	}
-	call := &kmsapi.Call{RequestID: q.ID, Forwarded: q.Forwarded, SourceIP: q.SourceIP, Raw: q.Raw}
-	op, known := kmsapi.Lookup(operationName(q.Raw.Header))
+	call := &kmsapi.Call{RequestID: r.ID, Forwarded: r.Forwarded, SourceIP: r.SourceIP, Raw: r.Raw}
+	op, known := kmsapi.Lookup(operationName(r.Raw.Header))
 	directive := inject.From(ctx)    // the gateway's instructions for fault injection, if any
 	call.Injected = directive.Effect // the name of the injected fault, for the audit log
 	call.Nonce = directive.Nonce
 	if !known {
-		return h.rejectUnknownOperation(call, q.ResponseHeader, start)
+		return h.rejectUnknownOperation(call, r.ResponseHeader, start)
 	}
 	// To inject a fault, the gateway may have a request authenticated but not executed, which tells it the
 	// caller. This is unrelated to the DryRun parameter of KMS.
 	if directive.DryRun {
-		return h.dryRun(op, call, directive, q.ResponseHeader)
+		return h.dryRun(op, call, directive, r.ResponseHeader)
 	}
 	in, out, body, err := h.execute(ctx, op, call)
 	if err != nil {
 		status, body := h.errorResponse(call, op.Name, in, err, start)
-		return Response{Status: status, Header: h.header(q.ResponseHeader, call), Body: body}
+		return Response{Status: status, Header: h.header(r.ResponseHeader, call), Body: body}
 	}
 	outcome := Outcome{
 		Operation: op.Name,
@@ -162,7 +162,7 @@ func (h *Handler) Handle(ctx context.Context, q Request) Response {
 		Output:    out,
 	}
 	h.finish(outcome, slog.LevelDebug)
-	return Response{Status: http.StatusOK, Header: h.header(q.ResponseHeader, call), Body: body}
+	return Response{Status: http.StatusOK, Header: h.header(r.ResponseHeader, call), Body: body}
 }
 
 // rejectUnknownOperation logs and responds to a request that names no KMS operation.
@@ -344,11 +344,11 @@ func (h *Handler) logFailure(call *kmsapi.Call, operation string, err error) {
 
 // loggableMessage returns the message of a 5xx error. Messages of client errors are omitted from
 // the log because they may echo request data.
-func loggableMessage(f *kmsapi.Error) string {
-	if f == nil || f.StatusCode() < http.StatusInternalServerError {
+func loggableMessage(err *kmsapi.Error) string {
+	if err == nil || err.StatusCode() < http.StatusInternalServerError {
 		return ""
 	}
-	return f.Message
+	return err.Message
 }
 
 // finish logs a request's outcome and passes it to Config.Observe.

@@ -81,9 +81,9 @@ func (h *Handler) Reject(w http.ResponseWriter, apiErr *kmsapi.Error) {
 }
 
 // write sends a response whose Header is already w's header map.
-func write(w http.ResponseWriter, a Response) {
-	a.Header["Content-Length"] = []string{strconv.Itoa(len(a.Body))}
-	w.WriteHeader(a.Status)
+func write(w http.ResponseWriter, r Response) {
+	r.Header["Content-Length"] = []string{strconv.Itoa(len(r.Body))}
+	w.WriteHeader(r.Status)
 	// Write fails only if the client has disconnected, and the operation has already taken effect.
-	_, _ = w.Write(a.Body)
+	_, _ = w.Write(r.Body)
 }

@@ -15,13 +15,13 @@ type upload struct {
 }
 
 // Read implements io.Reader.
-func (b *upload) Read(p []byte) (int, error) {
-	n, err := b.ReadCloser.Read(p)
-	if !b.conn.charge(n) {
-		b.conn.abort()
+func (u *upload) Read(p []byte) (int, error) {
+	n, err := u.ReadCloser.Read(p)
+	if !u.conn.charge(n) {
+		u.conn.abort()
 		return 0, ErrBodyEvicted
 	}
-	if err == io.EOF && !b.finish() {
+	if err == io.EOF && !u.finish() {
 		return 0, ErrBodyEvicted
 	}
 	return n, err
@@ -29,11 +29,11 @@ func (b *upload) Read(p []byte) (int, error) {
 
 // finish marks the body complete and protects the connection from eviction. It returns false if the
 // connection is already being closed.
-func (b *upload) finish() bool {
-	if b.conn.received() && b.conn.busy.CompareAndSwap(false, true) {
-		b.complete.Store(true)
+func (u *upload) finish() bool {
+	if u.conn.received() && u.conn.busy.CompareAndSwap(false, true) {
+		u.complete.Store(true)
 	}
-	return b.complete.Load()
+	return u.complete.Load()
 }
 
 // serveRequest runs the handler, and accounts for the request's memory and its fair-queue slot.

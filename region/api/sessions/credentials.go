@@ -23,23 +23,23 @@ var (
 
 // Find returns the secret and caller for an access key. A session token, if given, must have been
 // issued for that key.
-func (k *Store) Find(accessKeyID, token string, now time.Time) (identity.Credential, error) {
+func (st *Store) Find(accessKeyID, token string, now time.Time) (identity.Credential, error) {
 	if token != "" {
-		return k.findSession(accessKeyID, token, now)
+		return st.findSession(accessKeyID, token, now)
 	}
-	known, ok := k.findLongTerm(accessKeyID)
+	known, ok := st.findLongTerm(accessKeyID)
 	switch {
 	case ok:
 		return known, nil
-	case k.Directory().Revoked(accessKeyID):
+	case st.Directory().Revoked(accessKeyID):
 		return identity.Credential{}, ErrRevoked
 	}
 	return identity.Credential{}, ErrUnknown
 }
 
 // findLongTerm looks up an access key from the identity file, or a development key if enabled.
-func (k *Store) findLongTerm(accessKeyID string) (identity.Credential, bool) {
-	snap := k.current.Load()
+func (st *Store) findLongTerm(accessKeyID string) (identity.Credential, bool) {
+	snap := st.current.Load()
 	if known, ok := snap.keys[accessKeyID]; ok {
 		return known, true
 	}
@@ -49,7 +49,7 @@ func (k *Store) findLongTerm(accessKeyID string) (identity.Credential, bool) {
 	}
 	c := snap.lastRoot.Load()
 	if c == nil || c.AccessKeyID != accessKeyID {
-		c = snap.directory.RootCaller(k.config.Partition, strings.Clone(account))
+		c = snap.directory.RootCaller(st.config.Partition, strings.Clone(account))
 		c.AccessKeyID = strings.Clone(accessKeyID) // avoid retaining the request's memory
 		snap.lastRoot.Store(c)
 	}
@@ -59,7 +59,7 @@ func (k *Store) findLongTerm(accessKeyID string) (identity.Credential, bool) {
 // findSession decrypts and validates a session token. It returns ErrExpired only for authentic tokens.
 // It returns ErrRevoked if the session depends on something, such as a role or an access key, that has
 // been removed.
-func (k *Store) findSession(accessKeyID, token string, now time.Time) (identity.Credential, error) {
+func (st *Store) findSession(accessKeyID, token string, now time.Time) (identity.Credential, error) {
 	const maxSealOverhead = 64 // room for the nonce and the authentication tag
 	if len(token) > base64.StdEncoding.EncodedLen(identity.MaxSessionBytes+maxSealOverhead) {
 		return identity.Credential{}, ErrUnknown
@@ -68,7 +68,7 @@ func (k *Store) findSession(accessKeyID, token string, now time.Time) (identity.
 	if err != nil {
 		return identity.Credential{}, ErrUnknown
 	}
-	plain, err := k.config.Seal.Open(sealed)
+	plain, err := st.config.Seal.Open(sealed)
 	if err != nil {
 		return identity.Credential{}, ErrUnknown
 	}
@@ -80,8 +80,8 @@ func (k *Store) findSession(accessKeyID, token string, now time.Time) (identity.
 	if now.Unix() >= s.Expires {
 		return identity.Credential{}, ErrExpired
 	}
-	caller, err := k.current.Load().directory.Caller(k.config.Partition, s, func(id string) *identity.Caller {
-		known, _ := k.findLongTerm(id)
+	caller, err := st.current.Load().directory.Caller(st.config.Partition, s, func(id string) *identity.Caller {
+		known, _ := st.findLongTerm(id)
 		return known.Caller
 	})
 	if err != nil {
@@ -103,9 +103,9 @@ type Issued struct {
 var ErrTooLarge = errors.New("the session does not fit into a token: its data exceeds the maximum session token size")
 
 // Issue generates an access key for s, sets its validity period and encrypts it into a token.
-func (k *Store) Issue(s identity.Session, now time.Time, valid time.Duration) (Issued, error) {
+func (st *Store) Issue(s identity.Session, now time.Time, valid time.Duration) (Issued, error) {
 	var b [40]byte
-	if _, err := io.ReadFull(k.config.Random, b[:]); err != nil {
+	if _, err := io.ReadFull(st.config.Random, b[:]); err != nil {
 		return Issued{}, fmt.Errorf("generate session credentials: %w", err)
 	}
 	defer clear(b[:])
@@ -117,12 +117,12 @@ func (k *Store) Issue(s identity.Session, now time.Time, valid time.Duration) (I
 	if len(plain) > identity.MaxSessionBytes {
 		return Issued{}, ErrTooLarge
 	}
-	sealed, err := k.config.Seal.Seal(k.config.Random, plain)
+	sealed, err := st.config.Seal.Seal(st.config.Random, plain)
 	if err != nil {
 		return Issued{}, err
 	}
 	token := base64.StdEncoding.EncodeToString(sealed)
-	known, err := k.findSession(s.AccessKeyID, token, now)
+	known, err := st.findSession(s.AccessKeyID, token, now)
 	if err != nil {
 		return Issued{}, fmt.Errorf("validate new session token: %w", err)
 	}

@@ -88,62 +88,62 @@ func Open(c Config) (*Store, error) {
 }
 
 // Watch reloads the identity file whenever it changes, until ctx is done.
-func (k *Store) Watch(ctx context.Context) {
+func (st *Store) Watch(ctx context.Context) {
 	for {
 		select {
 		case <-wake.Tick(pollInterval):
-			k.reloadIfChanged()
+			st.reloadIfChanged()
 		case <-ctx.Done():
 			return
 		}
 	}
 }
 
-func (k *Store) reloadIfChanged() {
-	k.mu.Lock()
-	same := stampOf(k.config.File) == k.seen
-	k.mu.Unlock()
+func (st *Store) reloadIfChanged() {
+	st.mu.Lock()
+	same := stampOf(st.config.File) == st.seen
+	st.mu.Unlock()
 	if same {
 		return
 	}
-	if err := k.Reload(); err != nil {
-		k.config.Logger.Warn("failed to reload the identity file; keeping the previous version", "err", err)
+	if err := st.Reload(); err != nil {
+		st.config.Logger.Warn("failed to reload the identity file; keeping the previous version", "err", err)
 		return
 	}
-	k.config.Logger.Info("identity file reloaded", "digest", k.State().Digest)
-	for _, warning := range k.Directory().Warnings() {
-		k.config.Logger.Warn("a condition in the identity file cannot work as intended", "warning", warning)
+	st.config.Logger.Info("identity file reloaded", "digest", st.State().Digest)
+	for _, warning := range st.Directory().Warnings() {
+		st.config.Logger.Warn("a condition in the identity file cannot work as intended", "warning", warning)
 	}
 }
 
 // Reload loads the identity file immediately. On error, the previous version stays active.
-func (k *Store) Reload() error {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	k.seen = stampOf(k.config.File)
-	next, err := k.read(k.config.File)
-	current := k.current.Load()
+func (st *Store) Reload() error {
+	st.mu.Lock()
+	defer st.mu.Unlock()
+	st.seen = stampOf(st.config.File)
+	next, err := st.read(st.config.File)
+	current := st.current.Load()
 	hadFile := current != nil && current.directory != nil
 	if err == nil && next.directory == nil && hadFile {
 		err = errors.New("the file was removed; restore it, or restart the node to run without one")
 	}
 	if err != nil {
-		err = fmt.Errorf("%s: %w", k.config.File, err)
-		k.reloadErr = err.Error()
+		err = fmt.Errorf("%s: %w", st.config.File, err)
+		st.reloadErr = err.Error()
 		return err
 	}
-	k.reloadErr = ""
-	k.activate(next)
-	if err := k.saveLastValid(next.text); err != nil {
-		k.config.Logger.Warn("failed to save a fallback copy of the identity file", "err", err)
+	st.reloadErr = ""
+	st.activate(next)
+	if err := st.saveLastValid(next.text); err != nil {
+		st.config.Logger.Warn("failed to save a fallback copy of the identity file", "err", err)
 	}
 	return nil
 }
 
 // saveLastValid saves a copy of a valid identity file for Open to fall back on. If text is nil, it
 // removes the copy.
-func (k *Store) saveLastValid(text []byte) error {
-	path := layout.LastIdentity(k.config.File)
+func (st *Store) saveLastValid(text []byte) error {
+	path := layout.LastIdentity(st.config.File)
 	if text == nil {
 		if err := os.Remove(path); !errors.Is(err, fs.ErrNotExist) {
 			return err
@@ -157,25 +157,25 @@ func (k *Store) saveLastValid(text []byte) error {
 }
 
 // activate makes next the current identity snapshot.
-func (k *Store) activate(next *snapshot) {
-	dev := DevelopmentKeys(k.config.Cluster, next.directory)
+func (st *Store) activate(next *snapshot) {
+	dev := DevelopmentKeys(st.config.Cluster, next.directory)
 	next.development = dev.Enabled
-	if dev.Enabled && dev.Reason != "" && !k.config.NoKeyWarning {
-		k.config.Logger.Warn("the access key " + sigv4.DevelopmentAccessKeyID + " works, although " + dev.Reason)
+	if dev.Enabled && dev.Reason != "" && !st.config.NoKeyWarning {
+		st.config.Logger.Warn("the access key " + sigv4.DevelopmentAccessKeyID + " works, although " + dev.Reason)
 	}
 	if !dev.Enabled { // anyone who could reach the endpoint was able to create a mirrored key
 		maps.DeleteFunc(next.keys, func(_ string, c identity.Credential) bool {
 			return next.directory.Mirrored(c.Caller.Attrs.Account)
 		})
 	}
-	k.current.Store(next)
+	st.current.Store(next)
 }
 
 // read parses an identity file. A missing file yields an empty snapshot.
-func (k *Store) read(path string) (snap *snapshot, err error) {
+func (st *Store) read(path string) (snap *snapshot, err error) {
 	defer func() {
 		if p := recover(); p != nil { // a parser panic would crash every node at once
-			k.config.Logger.Error("panic while parsing the identity file", panics.Details(p))
+			st.config.Logger.Error("panic while parsing the identity file", panics.Details(p))
 			err = errors.New("internal error while parsing the file; see the node's log")
 		}
 	}()
@@ -190,7 +190,7 @@ func (k *Store) read(path string) (snap *snapshot, err error) {
 	if err != nil {
 		return nil, err
 	}
-	return &snapshot{directory: d, keys: d.AccessKeys(k.config.Partition), text: text}, nil
+	return &snapshot{directory: d, keys: d.AccessKeys(st.config.Partition), text: text}, nil
 }
 
 func stampOf(path string) fileStamp {
@@ -208,14 +208,14 @@ type State struct {
 }
 
 // State returns the digest of the active identity file and the last reload error.
-func (k *Store) State() State {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	return State{k.current.Load().directory.Digest(), k.reloadErr}
+func (st *Store) State() State {
+	st.mu.Lock()
+	defer st.mu.Unlock()
+	return State{st.current.Load().directory.Digest(), st.reloadErr}
 }
 
 // Directory returns the parsed active identity file, or nil if there is none.
-func (k *Store) Directory() *identity.Directory { return k.current.Load().directory }
+func (st *Store) Directory() *identity.Directory { return st.current.Load().directory }
 
 // AcceptsDevelopmentKeys reports whether the development access keys currently work.
-func (k *Store) AcceptsDevelopmentKeys() bool { return k.current.Load().development }
+func (st *Store) AcceptsDevelopmentKeys() bool { return st.current.Load().development }

@@ -95,24 +95,24 @@ func recode(s string) string {
 }
 
 // encode percent-encodes every byte of s except the unreserved characters of RFC 3986.
-func encode(c *bytes.Buffer, s string, keepSlash bool) {
+func encode(buffer *bytes.Buffer, s string, keepSlash bool) {
 	const digits = "0123456789ABCDEF"
 	for i := range len(s) {
 		switch b := s[i]; {
 		case 'a' <= b && b <= 'z', 'A' <= b && b <= 'Z', '0' <= b && b <= '9',
 			b == '-', b == '_', b == '.', b == '~', b == '/' && keepSlash:
-			c.WriteByte(b)
+			buffer.WriteByte(b)
 		default:
-			c.WriteByte('%')
-			c.WriteByte(digits[b>>4])
-			c.WriteByte(digits[b&15])
+			buffer.WriteByte('%')
+			buffer.WriteByte(digits[b>>4])
+			buffer.WriteByte(digits[b&15])
 		}
 	}
 }
 
 // writeHeader writes a header's canonical value. It restores the headers that net/http moves from
 // Request.Header into other fields.
-func writeHeader(c *bytes.Buffer, r *http.Request, name string) {
+func writeHeader(b *bytes.Buffer, r *http.Request, name string) {
 	key := append(make([]byte, 0, 64), name...) // like http.CanonicalHeaderKey, without allocating
 	for i, c := range key {
 		if 'a' <= c && c <= 'z' && (i == 0 || key[i-1] == '-') {
@@ -130,18 +130,18 @@ func writeHeader(c *bytes.Buffer, r *http.Request, name string) {
 	}
 	for i, value := range values {
 		if i > 0 {
-			c.WriteByte(',')
+			b.WriteByte(',')
 		}
-		writeTrimmed(c, value)
+		writeTrimmed(b, value)
 	}
 }
 
 // writeTrimmed writes value with surrounding white space removed and runs of spaces collapsed.
-func writeTrimmed(c *bytes.Buffer, value string) {
+func writeTrimmed(b *bytes.Buffer, value string) {
 	value = strings.Trim(value, " \t")
 	for i := strings.Index(value, "  "); i >= 0; i = strings.Index(value, "  ") {
-		c.WriteString(value[:i])
+		b.WriteString(value[:i])
 		value = value[i+1:]
 	}
-	c.WriteString(value)
+	b.WriteString(value)
 }

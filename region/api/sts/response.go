@@ -114,21 +114,21 @@ type errorResponse struct {
 }
 
 // WriteError writes an API error in the STS format, translating KMS error codes. It writes JSON if r asks for it.
-func WriteError(w http.ResponseWriter, r *http.Request, requestID string, f *kmsapi.Error) {
-	f = toSTSError(f)
+func WriteError(w http.ResponseWriter, r *http.Request, requestID string, err *kmsapi.Error) {
+	err = toSTSError(err)
 	out := errorResponse{RequestID: requestID}
 	out.Error.Type = "Sender"
-	out.Error.Code, out.Error.Message = f.Code, f.Message
-	if f.StatusCode() >= http.StatusInternalServerError {
+	out.Error.Code, out.Error.Message = err.Code, err.Message
+	if err.StatusCode() >= http.StatusInternalServerError {
 		out.Error.Type = "Receiver"
 	}
-	write(w, r, requestID, f.StatusCode(), out)
+	write(w, r, requestID, err.StatusCode(), out)
 }
 
 // toSTSError maps a KMS error code and HTTP status to their STS equivalents.
-func toSTSError(f *kmsapi.Error) *kmsapi.Error {
-	code, status := f.Code, f.Status
-	switch f.Code {
+func toSTSError(err *kmsapi.Error) *kmsapi.Error {
+	code, status := err.Code, err.Status
+	switch err.Code {
 	case kmsapi.InvalidSignatureException:
 		code, status = "SignatureDoesNotMatch", http.StatusForbidden
 	case kmsapi.IncompleteSignatureException:
@@ -146,7 +146,7 @@ func toSTSError(f *kmsapi.Error) *kmsapi.Error {
 	case identity.AccessDenied:
 		status = http.StatusForbidden
 	}
-	return &kmsapi.Error{Code: code, Message: f.Message, Status: status, Denial: f.Denial}
+	return &kmsapi.Error{Code: code, Message: err.Message, Status: status, Denial: err.Denial}
 }
 
 // write sends v in the format that r asks for.

@@ -24,8 +24,8 @@ import (
 // fixedVerifier authenticates every request as the same caller.
 type fixedVerifier struct{ caller *identity.Caller }
 
-func (a fixedVerifier) Verify(*http.Request, []byte) (sigv4.Signed, *kmsapi.Error) {
-	return sigv4.Signed{Caller: a.caller.Principal(), Identity: a.caller, Region: "us-east-1"}, nil
+func (v fixedVerifier) Verify(*http.Request, []byte) (sigv4.Signed, *kmsapi.Error) {
+	return sigv4.Signed{Caller: v.caller.Principal(), Identity: v.caller, Region: "us-east-1"}, nil
 }
 
 func handler(t testing.TB) *Handler {

@@ -38,25 +38,25 @@ func QuotasOf(op *kmsapi.Operation, in kmsapi.Input) (first, second Quota) {
 	return Quota(op.Name), ""
 }
 
-func encryptionQuota(a *kmsapi.EncryptionAlgorithmSpec) Quota {
+func encryptionQuota(s *kmsapi.EncryptionAlgorithmSpec) Quota {
 	switch {
-	case a == nil, *a == kmsapi.EncryptionAlgorithmSpecSymmetricDefault:
+	case s == nil, *s == kmsapi.EncryptionAlgorithmSpecSymmetricDefault:
 		return Symmetric
-	case *a == kmsapi.EncryptionAlgorithmSpecSm2pke:
+	case *s == kmsapi.EncryptionAlgorithmSpecSm2pke:
 		return SM2
 	}
 	return RSA
 }
 
-func signingQuota(a *kmsapi.SigningAlgorithmSpec) Quota {
+func signingQuota(s *kmsapi.SigningAlgorithmSpec) Quota {
 	switch {
-	case a == nil:
+	case s == nil:
 		return RSA // unreachable for validated requests
-	case strings.HasPrefix(string(*a), "RSASSA"):
+	case strings.HasPrefix(string(*s), "RSASSA"):
 		return RSA
-	case strings.HasPrefix(string(*a), "ML_DSA"):
+	case strings.HasPrefix(string(*s), "ML_DSA"):
 		return MLDSA
-	case *a == kmsapi.SigningAlgorithmSpecSm2dsa:
+	case *s == kmsapi.SigningAlgorithmSpecSm2dsa:
 		return SM2
 	}
 	return ECC

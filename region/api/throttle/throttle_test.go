@@ -104,7 +104,7 @@ func TestCallerAtQuotaIsAdmitted(t *testing.T) {
 
 // TestSharedQuotas checks which quota each operation and algorithm counts against.
 func TestSharedQuotas(t *testing.T) {
-	algorithm := func(a kmsapi.EncryptionAlgorithmSpec) *kmsapi.EncryptionAlgorithmSpec { return &a }
+	algorithm := func(s kmsapi.EncryptionAlgorithmSpec) *kmsapi.EncryptionAlgorithmSpec { return &s }
 	rsa := algorithm(kmsapi.EncryptionAlgorithmSpecRsaesOaepSha256)
 	for _, tc := range []struct {
 		op   string

@@ -53,48 +53,48 @@ func gcm(key []byte, mode func(cipher.Block) (cipher.AEAD, error)) (cipher.AEAD,
 	return mode(block)
 }
 
-func (t *files) path(id string) string { return filepath.Join(t.dir, filepath.Base(id)+".key") }
+func (f *files) path(id string) string { return filepath.Join(f.dir, filepath.Base(id)+".key") }
 
-func (t *files) newKey(id string) error {
+func (f *files) newKey(id string) error {
 	key := make([]byte, 32)
 	rand.Read(key)
-	if err := write(t.path(id), string(t.aead.Seal(nil, nil, key, []byte(id)))); err != nil {
+	if err := write(f.path(id), string(f.aead.Seal(nil, nil, key, []byte(id)))); err != nil {
 		return failed(err)
 	}
 	return nil
 }
 
 // key loads the key with the given ID and returns its AES-GCM cipher.
-func (t *files) key(id string) (cipher.AEAD, error) {
-	sealed, err := os.ReadFile(t.path(id))
+func (f *files) key(id string) (cipher.AEAD, error) {
+	sealed, err := os.ReadFile(f.path(id))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, keymanager.Errorf(keymanager.KeyLost, "key %s not found", id)
 	}
 	if err != nil {
 		return nil, failed(err)
 	}
-	key, err := t.aead.Open(nil, nil, sealed, []byte(id))
+	key, err := f.aead.Open(nil, nil, sealed, []byte(id))
 	if err != nil {
-		return nil, keymanager.Errorf(keymanager.ClusterFailed, "%s is damaged", t.path(id))
+		return nil, keymanager.Errorf(keymanager.ClusterFailed, "%s is damaged", f.path(id))
 	}
 	return gcm(key, cipher.NewGCM)
 }
 
-func (t *files) check(id string) error {
-	_, err := t.key(id)
+func (f *files) check(id string) error {
+	_, err := f.key(id)
 	return err
 }
 
-func (t *files) seal(id string, iv, plaintext, aad []byte) ([]byte, error) {
-	aead, err := t.key(id)
+func (f *files) seal(id string, iv, plaintext, aad []byte) ([]byte, error) {
+	aead, err := f.key(id)
 	if err != nil {
 		return nil, err
 	}
 	return aead.Seal(nil, iv, plaintext, aad), nil
 }
 
-func (t *files) open(id string, iv, sealed, aad []byte) ([]byte, error) {
-	aead, err := t.key(id)
+func (f *files) open(id string, iv, sealed, aad []byte) ([]byte, error) {
+	aead, err := f.key(id)
 	if err != nil {
 		return nil, err
 	}
@@ -108,17 +108,17 @@ func (t *files) open(id string, iv, sealed, aad []byte) ([]byte, error) {
 var errCiphertext = keymanager.Errorf(keymanager.InvalidCiphertext,
 	"ciphertext does not match the key or encryption context")
 
-func (t *files) deleteKey(id string) error {
-	if err := os.Remove(t.path(id)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+func (f *files) deleteKey(id string) error {
+	if err := os.Remove(f.path(id)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return failed(err)
 	}
 	return nil
 }
 
-func (t *files) random(n int) ([]byte, error) {
+func (f *files) random(n int) ([]byte, error) {
 	b := make([]byte, n)
 	rand.Read(b)
 	return b, nil
 }
 
-func (t *files) close() error { return nil }
+func (f *files) close() error { return nil }

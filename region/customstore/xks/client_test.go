@@ -101,7 +101,7 @@ func TestEncryptDecryptRoundTrip(t *testing.T) {
 		if len(sealed) > len(longest)+keymanager.Overhead || bytes.Contains(sealed, longest[:16]) {
 			t.Errorf("%d bytes from %d", len(sealed), len(longest))
 		}
-		s.change(t, func(p *xksproxy.Settings) { p.Key("key-1").Rotate() })
+		s.change(t, func(st *xksproxy.Settings) { st.Key("key-1").Rotate() })
 		opened, err := s.Decrypt(ctx, use("Decrypt", "key-1"), sealed, aad)
 		if err != nil || !bytes.Equal(opened, longest) {
 			t.Errorf("decrypted to %d bytes, %v", len(opened), err)
@@ -129,10 +129,10 @@ func TestCredentialsAreRotated(t *testing.T) {
 		renewed := xks.New(updated, s.options)
 		defer renewed.Close()
 		want(t, "not yet known", renewed.Check(ctx, use(keymanager.UpdateStore, "")), keymanager.AuthenticationFailed)
-		s.change(t, func(p *xksproxy.Settings) { p.Credentials = append(p.Credentials, next) })
+		s.change(t, func(st *xksproxy.Settings) { st.Credentials = append(st.Credentials, next) })
 		want(t, "old", s.Check(ctx, use(keymanager.HealthCheck, "")), "")
 		want(t, "new", renewed.Check(ctx, use(keymanager.UpdateStore, "")), "")
-		s.change(t, func(p *xksproxy.Settings) { p.Credentials = p.Credentials[1:] })
+		s.change(t, func(st *xksproxy.Settings) { st.Credentials = st.Credentials[1:] })
 		want(t, "old, taken away", s.Check(ctx, use(keymanager.HealthCheck, "")), keymanager.AuthenticationFailed)
 		want(t, "new, alone", renewed.Check(ctx, use(keymanager.HealthCheck, "")), "")
 	})
@@ -140,14 +140,14 @@ func TestCredentialsAreRotated(t *testing.T) {
 
 // TestFaults injects each proxy fault and checks the client's errors and its recovery.
 func TestFaults(t *testing.T) {
-	fault := func(f xksproxy.Fault) func(*xksproxy.Settings) { return func(p *xksproxy.Settings) { p.Fault = f } }
+	fault := func(f xksproxy.Fault) func(*xksproxy.Settings) { return func(s *xksproxy.Settings) { s.Fault = f } }
 	for _, tt := range []struct {
 		name          string
 		change        func(*xksproxy.Settings)
 		check, crypto keymanager.Kind
 	}{
-		{"late", func(p *xksproxy.Settings) { p.DelayMillis = 251 }, keymanager.TimedOut, keymanager.TimedOut},
-		{"just in time", func(p *xksproxy.Settings) { p.DelayMillis = 249 }, "", ""},
+		{"late", func(s *xksproxy.Settings) { s.DelayMillis = 251 }, keymanager.TimedOut, keymanager.TimedOut},
+		{"just in time", func(s *xksproxy.Settings) { s.DelayMillis = 249 }, "", ""},
 		{"down", fault(xksproxy.Down), keymanager.Unreachable, keymanager.Unreachable},
 		{"no key manager", fault(xksproxy.Unavailable), keymanager.Unavailable, ""},
 		{"a web page", fault(xksproxy.Garbage), keymanager.InvalidResponse, keymanager.InvalidResponse},
@@ -158,10 +158,10 @@ func TestFaults(t *testing.T) {
 		{"certificate expired", fault(xksproxy.Expired), keymanager.InvalidTLS, keymanager.InvalidTLS},
 		{"certificate of nobody", fault(xksproxy.Foreign), keymanager.InvalidTLS, keymanager.InvalidTLS},
 		{"certificate for another host", fault(xksproxy.Misnamed), keymanager.InvalidTLS, keymanager.InvalidTLS},
-		{"key disabled", func(p *xksproxy.Settings) { p.Key("key-1").Disabled = true }, "", keymanager.KeyDisabled},
-		{"key only decrypts", func(p *xksproxy.Settings) { p.Key("key-1").Usage = []string{xks.UsageDecrypt} }, "", keymanager.KeyUnsuitable},
-		{"key gone", func(p *xksproxy.Settings) { p.Keys = p.Keys[1:] }, "", keymanager.KeyNotFound},
-		{"another path", func(p *xksproxy.Settings) { p.Path = "/b" + p.Path }, keymanager.InvalidPath, keymanager.InvalidPath},
+		{"key disabled", func(s *xksproxy.Settings) { s.Key("key-1").Disabled = true }, "", keymanager.KeyDisabled},
+		{"key only decrypts", func(s *xksproxy.Settings) { s.Key("key-1").Usage = []string{xks.UsageDecrypt} }, "", keymanager.KeyUnsuitable},
+		{"key gone", func(s *xksproxy.Settings) { s.Keys = s.Keys[1:] }, "", keymanager.KeyNotFound},
+		{"another path", func(s *xksproxy.Settings) { s.Path = "/b" + s.Path }, keymanager.InvalidPath, keymanager.InvalidPath},
 		{"complains", fault("ValidationException"), "", keymanager.InvalidResponse},
 		{"throttles", fault("ThrottlingException"), keymanager.Throttled, keymanager.Throttled},
 		{"denies", fault("AccessDeniedException"), "", keymanager.AccessDenied},
@@ -178,11 +178,11 @@ func TestFaults(t *testing.T) {
 				}
 				want(t, "before", encrypt(), "")
 				var before xksproxy.Settings
-				s.change(t, func(p *xksproxy.Settings) {
-					before = *p
-					key := *p.Key("key-1")
-					before.Keys = append([]*xksproxy.Key{&key}, p.Keys[1:]...)
-					tt.change(p)
+				s.change(t, func(st *xksproxy.Settings) {
+					before = *st
+					key := *st.Key("key-1")
+					before.Keys = append([]*xksproxy.Key{&key}, st.Keys[1:]...)
+					tt.change(st)
 				})
 				for range 2 { // first on the existing connection, then on a new one
 					start := time.Now()
@@ -192,7 +192,7 @@ func TestFaults(t *testing.T) {
 						t.Errorf("two calls took %v", took)
 					}
 				}
-				s.change(t, func(p *xksproxy.Settings) { *p = before })
+				s.change(t, func(st *xksproxy.Settings) { *st = before })
 				want(t, "after", encrypt(), "")
 			})
 		})
@@ -203,10 +203,10 @@ func TestFaults(t *testing.T) {
 func TestWrongKeyFailsOnDecrypt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, ctx := newStore(t), t.Context()
-		s.change(t, func(p *xksproxy.Settings) { p.Fault = xksproxy.OtherKey })
+		s.change(t, func(st *xksproxy.Settings) { st.Fault = xksproxy.OtherKey })
 		sealed, err := s.Encrypt(ctx, use("Encrypt", "key-1"), []byte("plaintext"), nil)
 		want(t, "encrypt", err, "")
-		s.change(t, func(p *xksproxy.Settings) { p.Fault = "" })
+		s.change(t, func(st *xksproxy.Settings) { st.Fault = "" })
 		_, err = s.Decrypt(ctx, use("Decrypt", "key-1"), sealed, nil)
 		want(t, "decrypt", err, keymanager.InvalidCiphertext)
 	})
@@ -240,7 +240,9 @@ func TestMutualTLS(t *testing.T) {
 		defer func() {
 			want(t, "the old connection, without a certificate", s.Check(ctx, use(keymanager.HealthCheck, "")), keymanager.InvalidTLS)
 		}()
-		s.change(t, func(p *xksproxy.Settings) { p.ClientAuthority, p.ClientName = file, "cks.kms.eu-west-1.amazonaws.com" })
+		s.change(t, func(st *xksproxy.Settings) {
+			st.ClientAuthority, st.ClientName = file, "cks.kms.eu-west-1.amazonaws.com"
+		})
 		for _, tt := range []struct {
 			name      string
 			authority *trust.Identity

@@ -23,13 +23,13 @@ func NewMemListener() *MemListener {
 }
 
 // Dial connects to the listener, ignoring the address.
-func (w *MemListener) Dial(ctx context.Context, _, _ string) (net.Conn, error) {
+func (l *MemListener) Dial(ctx context.Context, _, _ string) (net.Conn, error) {
 	a, b := net.Pipe()
 	ours, theirs := newBuffered(a), newBuffered(b)
 	select {
-	case w.accepts <- theirs:
+	case l.accepts <- theirs:
 		return ours, nil
-	case <-w.closed:
+	case <-l.closed:
 		return nil, errors.Join(errors.New("connection refused"), ours.Close(), theirs.Close())
 	case <-ctx.Done():
 		return nil, errors.Join(ctx.Err(), ours.Close(), theirs.Close())
@@ -37,20 +37,20 @@ func (w *MemListener) Dial(ctx context.Context, _, _ string) (net.Conn, error) {
 }
 
 // Accept implements net.Listener.
-func (w *MemListener) Accept() (net.Conn, error) {
+func (l *MemListener) Accept() (net.Conn, error) {
 	select {
-	case c := <-w.accepts:
+	case c := <-l.accepts:
 		return c, nil
-	case <-w.closed:
+	case <-l.closed:
 		return nil, net.ErrClosed
 	}
 }
 
 // Close implements net.Listener.
-func (w *MemListener) Close() error { w.once.Do(func() { close(w.closed) }); return nil }
+func (l *MemListener) Close() error { l.once.Do(func() { close(l.closed) }); return nil }
 
 // Addr implements net.Listener.
-func (w *MemListener) Addr() net.Addr { return &net.TCPAddr{} }
+func (l *MemListener) Addr() net.Addr { return &net.TCPAddr{} }
 
 // buffered adds a write buffer to one end of a net.Pipe, so that it behaves like a socket.
 type buffered struct {

@@ -13,7 +13,7 @@ import (
 // apiError is an XKS error response that implements error.
 type apiError xks.ErrorResponse
 
-func (r *apiError) Error() string { return string(r.Name) + ": " + r.Message }
+func (e *apiError) Error() string { return string(e.Name) + ": " + e.Message }
 
 func errorf(name xks.ErrorName, format string, args ...any) error {
 	message := fmt.Sprintf(format, args...)

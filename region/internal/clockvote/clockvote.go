@@ -23,8 +23,8 @@ type Interval struct{ Earliest, Latest time.Time }
 func At(t time.Time) Interval { return Interval{t.Round(0), t.Round(0)} }
 
 // distance returns the gap between two intervals, or 0 if they overlap.
-func (v Interval) distance(w Interval) time.Duration {
-	return max(0, v.Earliest.Sub(w.Latest), w.Earliest.Sub(v.Latest))
+func (iv Interval) distance(interval Interval) time.Duration {
+	return max(0, iv.Earliest.Sub(interval.Latest), interval.Earliest.Sub(iv.Latest))
 }
 
 // A Ballot is one node's part in a vote.
@@ -111,9 +111,9 @@ func agree(clocks []Interval, n int, tolerance time.Duration) bool {
 	return false
 }
 
-// near returns the clocks that agree with v.
-func near(clocks []Interval, v Interval) []Interval {
-	return slices.DeleteFunc(slices.Clone(clocks), func(c Interval) bool { return c.distance(v) > Tolerance })
+// near returns the clocks that agree with iv.
+func near(clocks []Interval, iv Interval) []Interval {
+	return slices.DeleteFunc(slices.Clone(clocks), func(other Interval) bool { return other.distance(iv) > Tolerance })
 }
 
 // median returns the middle clock. Of two, it takes the one that is nearer to kept, or else the earlier.
@@ -126,17 +126,17 @@ func median(clocks []Interval, kept time.Time) Interval {
 	return lower
 }
 
-// pick returns a time in v. It prefers the local node's own times, which have no error of measurement, so that
+// pick returns a time in iv. It prefers the local node's own times, which have no error of measurement, so that
 // Regions on one machine show the same time.
-func pick(v Interval, own Ballot) time.Time {
+func pick(iv Interval, own Ballot) time.Time {
 	local := own.Clock.Earliest
 	switch {
-	case v.distance(own.Clock) == 0 && local.Sub(v.Earliest) <= precision:
+	case iv.distance(own.Clock) == 0 && local.Sub(iv.Earliest) <= precision:
 		return local
-	case v.distance(At(own.Kept)) == 0:
+	case iv.distance(At(own.Kept)) == 0:
 		return own.Kept
 	}
-	return v.Earliest
+	return iv.Earliest
 }
 
 // A Verdict is what the other voters' clocks show about the local one.

@@ -21,8 +21,8 @@ import (
 // function removes it. The machines must be crashable.
 //
 // The node calls Config.Fatal, which must not return: Raft and Pebble would panic.
-func (s *Machines) FailDisk(name string, fail func(write bool) error) {
-	d := s.Of(name).faults
+func (ms *Machines) FailDisk(name string, fail func(write bool) error) {
+	d := ms.Of(name).faults
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.fail = fail
@@ -83,8 +83,8 @@ type tear struct {
 // TearWrite interrupts the next transaction of a node's Raft log, and then closes the returned channel.
 // The caller must then cut the node's power, after which the file has about kept percent of the
 // transaction's sectors. [Machines.Disarm] cancels it.
-func (s *Machines) TearWrite(name string, kept int, r *rand.Rand) <-chan struct{} {
-	d := s.Of(name).faults
+func (ms *Machines) TearWrite(name string, kept int, r *rand.Rand) <-chan struct{} {
+	d := ms.Of(name).faults
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.tear = &tear{kept: kept, rand: r, fired: make(chan struct{})}
@@ -151,8 +151,8 @@ func (t *tear) apply(before, after []byte) []byte {
 // Damage corrupts a random file of a killed node, and describes the change. The file is part of the
 // "key-ring", the "raft-log", a "snapshot" or the "state" store, as part selects. If the node has no
 // snapshot, its Raft log is damaged instead. The machines must be crashable.
-func (s *Machines) Damage(name, part string, r *rand.Rand) (string, error) {
-	m := s.Of(name)
+func (ms *Machines) Damage(name, part string, r *rand.Rand) (string, error) {
+	m := ms.Of(name)
 	switch part {
 	case "key-ring":
 		ring := m.Dir.Ring()

@@ -118,8 +118,8 @@ func (i *inspection) observe(o statedb.RewriteOptions, ring *keyring.Ring) state
 
 // acceptRing returns an error unless ring belongs to the snapshot, judging by how much of the
 // snapshot's key material it unwrapped.
-func (b Prepared) acceptRing(ring *keyring.Ring, check region.RingCheck, savedWith *layout.Cluster) error {
-	name := b.From.Region
+func (p Prepared) acceptRing(ring *keyring.Ring, check region.RingCheck, savedWith *layout.Cluster) error {
+	name := p.From.Region
 	switch {
 	case ring.Region() != name:
 		return fmt.Errorf("%w: it belongs to %s, not to %s; %s", ErrWrongRing, ring.Region(), name, wrongRingAdvice)
@@ -127,7 +127,7 @@ func (b Prepared) acceptRing(ring *keyring.Ring, check region.RingCheck, savedWi
 		return fmt.Errorf("%w: it cannot decrypt %d of the %d key materials of %s, "+
 			"because the Region was recovered or restored between the copy of the ring and the backup; %s",
 			ErrWrongRing, check.Failed, check.Total(), name, wrongRingAdvice)
-	case check.Failed > 0, check.Unwrapped == 0 && check.Destroyed > 0 && b.fromOtherHistory(ring, savedWith):
+	case check.Failed > 0, check.Unwrapped == 0 && check.Destroyed > 0 && p.fromOtherHistory(ring, savedWith):
 		return fmt.Errorf("%w: it decrypts none of the %d key materials of %s; "+
 			"`recover-region --empty` replaces a Region's ring, "+
 			"and a ring copied before a recovery cannot decrypt keys created after it; %s",
@@ -139,7 +139,7 @@ func (b Prepared) acceptRing(ring *keyring.Ring, check region.RingCheck, savedWi
 // fromOtherHistory reports whether c, the cluster.json saved with ring, shows that the ring does
 // not match the snapshot. That is the case if the ring was copied in an earlier life
 // than the snapshot, or in a later one and the Region's ring has been replaced.
-func (b Prepared) fromOtherHistory(ring *keyring.Ring, c *layout.Cluster) bool {
+func (p Prepared) fromOtherHistory(ring *keyring.Ring, c *layout.Cluster) bool {
 	if c == nil || c.ID != ring.ClusterID() {
 		return false
 	}
@@ -148,5 +148,5 @@ func (b Prepared) fromOtherHistory(ring *keyring.Ring, c *layout.Cluster) bool {
 		return false
 	}
 	ringLife := max(r.Life, 1)
-	return ringLife < b.Life || (ringLife > b.Life && len(r.FormerKeys) > 0)
+	return ringLife < p.Life || (ringLife > p.Life && len(r.FormerKeys) > 0)
 }

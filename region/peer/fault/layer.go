@@ -179,7 +179,7 @@ func (d *delaySpec) limit(sampled time.Duration) time.Duration {
 }
 
 // clear reports whether the link is neither partitioned nor delayed.
-func (k link) clear() bool { return !k.partitioned && k.out == delaySpec{} && k.in == delaySpec{} }
+func (l link) clear() bool { return !l.partitioned && l.out == delaySpec{} && l.in == delaySpec{} }
 
 // link combines the rules that apply from self to dst. Delays add up, and probabilities are treated
 // as independent.

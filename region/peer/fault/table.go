@@ -157,15 +157,15 @@ func (t Table) Live(now time.Time) []Rule {
 // With returns the next version of the table, with r added and expired rules removed. The rule r
 // replaces any rule with the same ID.
 func (t Table) With(r Rule, now time.Time) Table {
-	rules := slices.DeleteFunc(t.Live(now), func(o Rule) bool { return o.ID() == r.ID() })
+	rules := slices.DeleteFunc(t.Live(now), func(other Rule) bool { return other.ID() == r.ID() })
 	return Table{Format: Format, Version: t.Version + 1, Rules: append(rules, r)}
 }
 
 // Without returns the next version of the table, without the rules between a and b in either
 // direction. If both are empty, it removes all rules.
 func (t Table) Without(a, b string, now time.Time) Table {
-	rules := slices.DeleteFunc(t.Live(now), func(o Rule) bool {
-		return (a == "" && b == "") || (o.A == a && o.B == b) || (o.A == b && o.B == a)
+	rules := slices.DeleteFunc(t.Live(now), func(r Rule) bool {
+		return (a == "" && b == "") || (r.A == a && r.B == b) || (r.A == b && r.B == a)
 	})
 	return Table{Format: Format, Version: t.Version + 1, Rules: rules}
 }

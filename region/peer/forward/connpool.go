@@ -107,7 +107,7 @@ type pooledConn struct {
 }
 
 // Exchange sends r to the pool's node with the given body and extra headers, and reads the whole response
-// into a, within limit. After an error, a may hold a partial response.
+// into resp, within limit. After an error, resp may hold a partial response.
 //
 // If sent is false, the caller may safely try another node: this one has received none of the request, or
 // only a GET, which has no effect. If it is true, the node may have executed the request.
@@ -115,9 +115,9 @@ type pooledConn struct {
 // The calling request occupies one of its HTTP server's limited slots. If Exchange has to dial, or the response
 // takes over 100 ms, it lets other requests run by calling httpserver.ReleaseSlot on ctx.
 func (p *ConnPool) Exchange(
-	ctx context.Context, limit time.Duration, r *http.Request, body []byte, extra http.Header, a *Response,
+	ctx context.Context, limit time.Duration, r *http.Request, body []byte, extra http.Header, resp *Response,
 ) (sent bool, err error) {
-	return p.ExchangeRenewing(ctx, limit, Renewal{}, r, body, extra, a)
+	return p.ExchangeRenewing(ctx, limit, Renewal{}, r, body, extra, resp)
 }
 
 // A Renewal extends the wait for the response of a node that is busy rather than dead, and can shorten the
@@ -140,7 +140,7 @@ const renewalStep = time.Second
 // in this process always counts as alive.
 func (p *ConnPool) ExchangeRenewing(
 	ctx context.Context, limit time.Duration, renewal Renewal,
-	r *http.Request, body []byte, extra http.Header, a *Response,
+	r *http.Request, body []byte, extra http.Header, resp *Response,
 ) (sent bool, err error) {
 	deadline := time.Now().Add(limit)
 	if renewal.Until.Before(deadline) {
@@ -156,7 +156,7 @@ func (p *ConnPool) ExchangeRenewing(
 	isSmallAPIRequest := r.Method == http.MethodPost && isAPIPath && len(body) <= maxMuxBody
 	isReadyCheck := r.Method == http.MethodGet && r.URL.Path == readyPath
 	if s := p.localServer(); s != nil && (isSmallAPIRequest || isReadyCheck) {
-		return exchangeInProcess(ctx, s, renewal.Until, r, body, extra, a)
+		return exchangeInProcess(ctx, s, renewal.Until, r, body, extra, resp)
 	}
 	for {
 		c, err := p.get(ctx, deadline, isSmallAPIRequest)
@@ -165,7 +165,7 @@ func (p *ConnPool) ExchangeRenewing(
 		}
 		c.renewal = renewal
 		reused := !c.used.IsZero()
-		err = p.roundTrip(c, r, body, extra, a)
+		err = p.roundTrip(c, r, body, extra, resp)
 		if err == nil {
 			return true, nil
 		}
@@ -192,12 +192,12 @@ func (p *ConnPool) localServer() *httpserver.Server {
 }
 
 // roundTrip sends a request on c, reads the response, and then returns c to the pool or closes it.
-func (p *ConnPool) roundTrip(c *pooledConn, r *http.Request, body []byte, extra http.Header, a *Response) error {
+func (p *ConnPool) roundTrip(c *pooledConn, r *http.Request, body []byte, extra http.Header, resp *Response) error {
 	c.out = appendRequest(c.out[:0], r, body, extra)
 	reusable := false
 	_, err := c.Write(c.out)
 	if err == nil {
-		reusable, err = c.readResponse(r, a)
+		reusable, err = c.readResponse(r, resp)
 	}
 	if c.stop != nil {
 		stopped := c.stop() // false if the request's context has already interrupted the connection
@@ -460,9 +460,9 @@ func (c *pooledConn) extendRead() bool {
 	return c.ctx.Err() == nil // checked last, because the new deadline may have undone an interruption
 }
 
-// readResponse reads the response to r into a. The connection is not reusable if the node is closing it or
+// readResponse reads the response to r into dst. The connection is not reusable if the node is closing it or
 // sent trailing data.
-func (c *pooledConn) readResponse(r *http.Request, a *Response) (reusable bool, err error) {
+func (c *pooledConn) readResponse(r *http.Request, dst *Response) (reusable bool, err error) {
 	for range 5 { // skip a bounded number of 1xx responses
 		resp, err := http.ReadResponse(c.in, r)
 		if err != nil {
@@ -478,8 +478,8 @@ func (c *pooledConn) readResponse(r *http.Request, a *Response) (reusable bool, 
 		for name := range hopHeaders(resp.Header) {
 			resp.Header.Del(name)
 		}
-		maps.Copy(a.Header, resp.Header)
-		a.Status, a.Body = resp.StatusCode, body
+		maps.Copy(dst.Header, resp.Header)
+		dst.Status, dst.Body = resp.StatusCode, body
 		return !resp.Close && c.in.Buffered() == 0, nil
 	}
 	return false, errors.New("too many 1xx responses")

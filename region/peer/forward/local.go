@@ -56,7 +56,7 @@ func (n *LocalNodes) Lookup(node string) *httpserver.Server {
 // headerPool reuses header maps, whose allocation would dominate the cost of exchangeInProcess.
 var headerPool = sync.Pool{New: func() any { return http.Header{} }}
 
-// exchangeInProcess passes r directly to s, a server in this process, and stores the response in a. As
+// exchangeInProcess passes r directly to s, a server in this process, and stores the response in resp. As
 // on the network, it drops hop-by-hop headers and adds the client's address and the extra headers. sent
 // is false only if the server was closed and so never saw the request.
 func exchangeInProcess(
@@ -66,7 +66,7 @@ func exchangeInProcess(
 	r *http.Request,
 	body []byte,
 	extra http.Header,
-	a *Response,
+	resp *Response,
 ) (sent bool, err error) {
 	hopByHop := hopHeaders(r.Header)
 	header := headerPool.Get().(http.Header)
@@ -85,6 +85,6 @@ func exchangeInProcess(
 		Method: r.Method, URL: r.URL, Proto: "HTTP/1.1", ProtoMajor: 1, ProtoMinor: 1, RequestURI: r.URL.RequestURI(),
 		Host: r.Host, Header: header, Body: io.NopCloser(bytes.NewReader(body)), ContentLength: int64(len(body)),
 	}
-	err = s.ServeInProcess(ctx, call, deadline, a)
+	err = s.ServeInProcess(ctx, call, deadline, resp)
 	return !errors.Is(err, http.ErrServerClosed), err
 }

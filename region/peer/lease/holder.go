@@ -41,22 +41,22 @@ type Holder struct {
 
 // Receive applies a message from the leader and reports whether it announces a new log record. If
 // so, the caller must acknowledge it by sending [Holder.Message].
-func (h *Holder) Receive(w LeaderMessage, now time.Duration) (isNew bool) {
+func (h *Holder) Receive(m LeaderMessage, now time.Duration) (isNew bool) {
 	h.lessee.lastContact = now
-	h.echo = max(h.echo, w.Stamp)
+	h.echo = max(h.echo, m.Stamp)
 	known := h.known.Load()
-	isNew = w.Seq > known
+	isNew = m.Seq > known
 	if isNew {
-		if w.Change.All || w.Seq > known+1 { // unknown changes block reads of every stripe
-			h.minSeq.Store(w.Seq)
+		if m.Change.All || m.Seq > known+1 { // unknown changes block reads of every stripe
+			h.minSeq.Store(m.Seq)
 		}
-		for _, s := range w.Change.Stripes {
-			h.changed[s%Stripes].Store(w.Seq)
+		for _, s := range m.Change.Stripes {
+			h.changed[s%Stripes].Store(m.Seq)
 		}
-		h.known.Store(w.Seq) // after floor and changed, so that readers see those too
+		h.known.Store(m.Seq) // after floor and changed, so that readers see those too
 	}
-	end, until := int64(w.Sent+w.Left), h.until.Load()
-	if w.Left > 0 && until != ended && end > until {
+	end, until := int64(m.Sent+m.Left), h.until.Load()
+	if m.Left > 0 && until != ended && end > until {
 		h.until.Store(end) // last, so that a reader who sees the lease sees the announcement
 	}
 	return isNew

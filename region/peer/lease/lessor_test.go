@@ -32,10 +32,10 @@ func (l *leader) open(id string) (first LeaderMessage) {
 	return first
 }
 
-// renew acknowledges w on the node's stream, requests a lease and returns its duration.
-func (l *leader) renew(id string, w LeaderMessage) time.Duration {
+// renew acknowledges m on the node's stream, requests a lease and returns its duration.
+func (l *leader) renew(id string, m LeaderMessage) time.Duration {
 	l.now += time.Millisecond
-	reply, _ := l.Receive(l.streams[id], NodeMessage{Echo: w.Stamp, Known: w.Seq, Sent: time.Second}, l.now)
+	reply, _ := l.Receive(l.streams[id], NodeMessage{Echo: m.Stamp, Known: m.Seq, Sent: time.Second}, l.now)
 	return reply.Left
 }
 

@@ -21,10 +21,10 @@ var mutants = []struct {
 		{"holder.go", "return h.known.Load(), true", "return seq, true"},
 	}},
 	{"FromArrival", search, [][3]string{ // the lease is measured from the grant's arrival
-		{"holder.go", "int64(w.Sent+w.Left)", "int64(now+w.Left)"},
+		{"holder.go", "int64(m.Sent+m.Left)", "int64(now+m.Left)"},
 	}},
 	{"Skipped", search, [][3]string{ // a missed announcement goes undetected
-		{"holder.go", "w.Change.All || w.Seq > known+1", "w.Change.All"},
+		{"holder.go", "m.Change.All || m.Seq > known+1", "m.Change.All"},
 	}},
 	{"NeverHeard", search, [][3]string{ // a restarted node claims no recent leader contact
 		{"holder.go", "&Lessee{lastContact: now, priorTermContact: now}", "&Lessee{lastContact: now - 2*Length, priorTermContact: now - 2*Length}"},
@@ -45,7 +45,7 @@ var mutants = []struct {
 		{"lessor.go", "wait = max(wait, n.unackedExpiry-now)", "wait = max(wait, 0*n.unackedExpiry)"},
 	}},
 	{"Forgotten", search, [][3]string{ // a renewal counts as acknowledging the announcement
-		{"lessor.go", "a.Known == l.seq", "a.Known == l.seq || a.Sent > 0"},
+		{"lessor.go", "m.Known == l.seq", "m.Known == l.seq || m.Sent > 0"},
 	}},
 	{"RemovedEarly", "TestLeaveWaitsForExpiry", [][3]string{ // a member is removed while it holds a lease
 		{"lessor.go", "n.leaving = true\n	return max(0, n.expiry-now)", "n.leaving = true\n	return 0"},
@@ -55,7 +55,7 @@ var mutants = []struct {
 		{"lessor.go", "s.opened > n.stream", "s.opened != n.stream"},
 	}},
 	{"Unproven", "TestNewStreamRequiresAck", [][3]string{ // a stream takes effect before it is acknowledged
-		{"lessor.go", "a.Echo < s.opened || ", ""},
+		{"lessor.go", "m.Echo < s.opened || ", ""},
 	}},
 	{"GoneBefore", "TestStaleGoneKeepsNewLease", [][3]string{ // a stale report of a dead process revokes a newer lease
 		{"lessor.go", "n.stream == s.opened {\n		n.expiry", "n != nil {\n		n.expiry"},

@@ -35,14 +35,14 @@ type pace struct {
 // slow reports whether the node must get no lease.
 func (p *pace) slow() bool { return p.lagging || p.stalling }
 
-// updatePace takes a round-trip time from a, if the node sent a as soon as it received the message that a echoes.
-func (l *Lessor) updatePace(p *pace, a NodeMessage, now time.Duration) {
-	periodic := a.Sent != 0 && a.Known <= p.known
+// updatePace takes a round-trip time from m, if the node sent m as soon as it received the message that a echoes.
+func (l *Lessor) updatePace(p *pace, m NodeMessage, now time.Duration) {
+	periodic := m.Sent != 0 && m.Known <= p.known
 	if periodic || len(l.members) == 0 {
 		return
 	}
-	p.known = a.Known
-	p.rtt = now - a.Echo
+	p.known = m.Known
+	p.rtt = now - m.Echo
 
 	late := p.rtt > lateMargin && p.rtt > 2*l.majorityRTT(now)+lateMargin // the first test spares most writes a sort
 	p.updateScore(late)

@@ -9,104 +9,104 @@ import (
 // This file simulates how package region drives the lease protocol.
 
 // startTerm sets up the lease state of a new leader that has applied all earlier terms.
-func (w *simulation) startTerm(p *process) {
-	r := &leaderState{term: p.term, lease: NewLessor(uint64(p.applied), w.members, false)}
+func (sim *simulation) startTerm(p *process) {
+	r := &leaderState{term: p.term, lease: NewLessor(uint64(p.applied), sim.members, false)}
 	p.lead = r
 	var refresh func()
 	refresh = func() {
-		if p.lead == r && w.uncommitted == nil {
-			r.lease.SetMembers(w.members, w.clock(p))
+		if p.lead == r && sim.uncommitted == nil {
+			r.lease.SetMembers(sim.members, sim.clock(p))
 		}
 		if p.lead == r {
-			w.after(p, Renew, refresh)
+			sim.after(p, Renew, refresh)
 		}
 	}
 	refresh()
-	w.probeMissing(p, r)
+	sim.probeMissing(p, r)
 }
 
 // probeMissing makes a new leader poll whether the only member that has not joined is dead.
-func (w *simulation) probeMissing(p *process, r *leaderState) {
-	if p.lead != r || r.lease.PriorLeaseWait(w.clock(p)) == 0 {
+func (sim *simulation) probeMissing(p *process, s *leaderState) {
+	if p.lead != s || s.lease.PriorLeaseWait(sim.clock(p)) == 0 {
 		return
 	}
-	missing := r.lease.Missing()
-	w.after(p, 0, func() {
-		for _, other := range w.nodes {
+	missing := s.lease.Missing()
+	sim.after(p, 0, func() {
+		for _, other := range sim.nodes {
 			if other != nil && other.down && name(other.id) == missing {
-				w.after(p, 0, func() { r.lease.MarkExited(missing, w.clock(p)) })
+				sim.after(p, 0, func() { s.lease.MarkExited(missing, sim.clock(p)) })
 			}
 		}
 	})
-	w.after(p, 5*time.Millisecond, func() { w.probeMissing(p, r) })
+	sim.after(p, 5*time.Millisecond, func() { sim.probeMissing(p, s) })
 }
 
 // renew requests a lease for p every Renew interval.
-func (w *simulation) renew(p *process) {
-	w.requestLease(p)
-	w.after(p, Renew, func() { w.renew(p) })
+func (sim *simulation) renew(p *process) {
+	sim.requestLease(p)
+	sim.after(p, Renew, func() { sim.renew(p) })
 }
 
-func (w *simulation) requestLease(p *process) {
+func (sim *simulation) requestLease(p *process) {
 	if l := p.conn; l != nil && !l.broken && l.term == p.term {
-		w.sendToLeader(l, p.holder.Message(true, w.clock(p)))
+		sim.sendToLeader(l, p.holder.Message(true, sim.clock(p)))
 		return
 	}
-	if p.leader < 0 || w.nodes[p.leader].down {
+	if p.leader < 0 || sim.nodes[p.leader].down {
 		return
 	}
 	if p.conn != nil {
 		p.conn.broken = true
 	}
 	p.holder = p.lessee.Open(p.term)
-	l := &leaseConn{node: p, leader: w.nodes[p.leader], term: p.term}
+	l := &leaseConn{node: p, leader: sim.nodes[p.leader], term: p.term}
 	p.conn = l
-	w.push(0, p, func() { w.read(p, keys, w.observed, func() {}) }) // races with the first grant
-	w.transmit(l, false, func() {                                   // the hello message that opens the stream
+	sim.push(0, p, func() { sim.read(p, keys, sim.observed, func() {}) }) // races with the first grant
+	sim.transmit(l, false, func() {                                       // the hello message that opens the stream
 		r := l.leader.lead
 		if r == nil || r.term != l.term {
 			l.broken = true
 			return
 		}
 		var first LeaderMessage
-		l.stream, first = r.lease.Open(name(p.id), w.clock(l.leader))
+		l.stream, first = r.lease.Open(name(p.id), sim.clock(l.leader))
 		r.conns = append(r.conns, l)
-		w.sendToNode(l, first)
+		sim.sendToNode(l, first)
 	})
 }
 
 // sendToLeader sends a node's message to its leader, and any reply back.
-func (w *simulation) sendToLeader(l *leaseConn, a NodeMessage) {
-	w.transmit(l, false, func() {
+func (sim *simulation) sendToLeader(l *leaseConn, m NodeMessage) {
+	sim.transmit(l, false, func() {
 		if r := l.leader.lead; r != nil && r.term == l.term {
-			if msg, ok := r.lease.Receive(l.stream, a, w.clock(l.leader)); ok {
-				w.sendToNode(l, msg)
+			if msg, ok := r.lease.Receive(l.stream, m, sim.clock(l.leader)); ok {
+				sim.sendToNode(l, msg)
 			}
 		}
 	})
 }
 
 // sendToNode sends a leader's message to a node, and any acknowledgment back.
-func (w *simulation) sendToNode(l *leaseConn, msg LeaderMessage) {
-	w.transmit(l, true, func() {
+func (sim *simulation) sendToNode(l *leaseConn, msg LeaderMessage) {
+	sim.transmit(l, true, func() {
 		p := l.node
 		if p.conn != l {
 			return // the node has opened a newer connection
 		}
 		opens := p.holder.echo == 0
 		rejected := msg.Sent != 0 && msg.Left == 0
-		if isNew := p.holder.Receive(msg, w.clock(p)); isNew || opens || rejected {
-			w.sendToLeader(l, p.holder.Message(opens, w.clock(p)))
+		if isNew := p.holder.Receive(msg, sim.clock(p)); isNew || opens || rejected {
+			sim.sendToLeader(l, p.holder.Message(opens, sim.clock(p)))
 		}
 	})
 }
 
 // read simulates a read of key on p, which must observe at least log record minSeq.
-func (w *simulation) read(p *process, key, minSeq int, done func()) {
+func (sim *simulation) read(p *process, key, minSeq int, done func()) {
 	h := p.holder
-	known, ok := h.Known(func() time.Duration { w.maybePause(p); return w.clock(p) })
+	known, ok := h.Known(func() time.Duration { sim.maybePause(p); return sim.clock(p) })
 	if !ok { // a real node would fall back to ReadIndex
-		w.leaseMisses++
+		sim.leaseMisses++
 		return
 	}
 	var serve func()
@@ -117,76 +117,76 @@ func (w *simulation) read(p *process, key, minSeq int, done func()) {
 		}
 		switch {
 		case p.applied < int(need) && p.holder != h: // the announced record may have been lost with its term
-			w.read(p, key, minSeq, done)
+			sim.read(p, key, minSeq, done)
 		case p.applied < int(need):
-			w.after(p, 2*time.Millisecond+p.applyLag/2, serve)
+			sim.after(p, 2*time.Millisecond+p.applyLag/2, serve)
 		default:
-			got := w.version(key, p.applied)
-			if w.observed = max(w.observed, got); got < minSeq {
-				w.stale = fmt.Sprintf("stale read: node %d served key %d from record %d after record %d was observed", p.id, key, got, minSeq)
+			got := sim.version(key, p.applied)
+			if sim.observed = max(sim.observed, got); got < minSeq {
+				sim.stale = fmt.Sprintf("stale read: node %d served key %d from record %d after record %d was observed", p.id, key, got, minSeq)
 			}
-			w.reads++
+			sim.reads++
 			done()
 		}
 	}
-	w.after(p, 0, serve)
+	sim.after(p, 0, serve)
 }
 
 // write simulates a write to key if p is an idle leader. If the term ends first, the write may or
 // may not commit.
-func (w *simulation) write(p *process, key int) {
+func (sim *simulation) write(p *process, key int) {
 	r := p.lead
 	if r == nil || r.busy {
 		return
 	}
 	r.busy = true
-	w.wait(p, r, r.lease.PriorLeaseWait, func() { w.propose(p, r, record{key: key}) })
+	sim.wait(p, r, r.lease.PriorLeaseWait, func() { sim.propose(p, r, record{key: key}) })
 }
 
 // changeMembership adds node id if it is absent, promotes it if it is a non-voter, and otherwise
 // removes it.
-func (w *simulation) changeMembership(p *process, id int) {
+func (sim *simulation) changeMembership(p *process, id int) {
 	r := p.lead
-	if r == nil || r.busy || id == p.id || w.removed[id] {
+	if r == nil || r.busy || id == p.id || sim.removed[id] {
 		return
 	}
 	r.busy = true
-	w.wait(p, r, r.lease.MembershipWait, func() {
-		next := slices.Clone(w.members)
+	sim.wait(p, r, r.lease.MembershipWait, func() {
+		next := slices.Clone(sim.members)
 		i := slices.IndexFunc(next, func(m Member) bool { return m.ID == name(id) })
 		switch {
 		case i < 0:
 			next = append(next, Member{ID: name(id)})
-			if w.nodes[id] == nil {
-				w.addNode(id)
+			if sim.nodes[id] == nil {
+				sim.addNode(id)
 			}
 		case !next[i].Voter:
 			next[i].Voter = true
 		default:
 			next = slices.Delete(next, i, i+1)
-			w.removed[id] = true // IDs are never reused
+			sim.removed[id] = true // IDs are never reused
 			leave := func(now time.Duration) time.Duration { return r.lease.Drain(name(id), now) }
-			w.wait(p, r, leave, func() { w.propose(p, r, record{key: keys, members: next}) })
+			sim.wait(p, r, leave, func() { sim.propose(p, r, record{key: keys, members: next}) })
 			return
 		}
-		w.propose(p, r, record{key: keys, members: next})
+		sim.propose(p, r, record{key: keys, members: next})
 	})
 }
 
-func (w *simulation) propose(p *process, r *leaderState, e record) {
-	e.seq = p.applied + 1
-	c := Change{Stripes: []uint16{uint16(e.key)}}
-	if e.key == keys {
+func (sim *simulation) propose(p *process, s *leaderState, r record) {
+	r.seq = p.applied + 1
+	c := Change{Stripes: []uint16{uint16(r.key)}}
+	if r.key == keys {
 		c = Change{All: true}
 	}
-	msg := r.lease.Announce(uint64(e.seq), c, w.clock(p))
-	for _, l := range r.conns {
-		w.sendToNode(l, msg)
+	msg := s.lease.Announce(uint64(r.seq), c, sim.clock(p))
+	for _, l := range s.conns {
+		sim.sendToNode(l, msg)
 	}
-	w.wait(p, r, r.lease.AnnounceWait, func() {
-		w.append(p, r, e, func() {
-			w.observed, r.busy, w.writes = max(w.observed, e.seq), false, w.writes+1
-			w.checkReads(e.key)
+	sim.wait(p, s, s.lease.AnnounceWait, func() {
+		sim.append(p, s, r, func() {
+			sim.observed, s.busy, sim.writes = max(sim.observed, r.seq), false, sim.writes+1
+			sim.checkReads(r.key)
 		})
 	})
 }

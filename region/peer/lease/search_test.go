@@ -8,98 +8,98 @@ import (
 )
 
 // repeat calls f now and then at random intervals shorter than d.
-func (w *simulation) repeat(d time.Duration, f func()) {
+func (sim *simulation) repeat(d time.Duration, f func()) {
 	f()
-	w.push(w.upTo(d), nil, func() { w.repeat(d, f) })
+	sim.push(sim.upTo(d), nil, func() { sim.repeat(d, f) })
 }
 
 // randomNode returns a random node that has been started at least once.
-func (w *simulation) randomNode() *process {
+func (sim *simulation) randomNode() *process {
 	for {
-		if p := w.nodes[w.IntN(maxNodes)]; p != nil {
+		if p := sim.nodes[sim.IntN(maxNodes)]; p != nil {
 			return p
 		}
 	}
 }
 
 // leaderless reports whether p cannot reach a running leader.
-func (w *simulation) leaderless(p *process) bool {
+func (sim *simulation) leaderless(p *process) bool {
 	if p.leader < 0 {
 		return true
 	}
-	l := w.nodes[p.leader]
-	return l.lead == nil || l.down || l.pausedUntil > w.now || !w.reaches(l, p)
+	l := sim.nodes[p.leader]
+	return l.lead == nil || l.down || l.pausedUntil > sim.now || !sim.reaches(l, p)
 }
 
 // simulate runs client requests and random faults for four lease durations.
-func (w *simulation) simulate() {
-	w.repeat(Length/2, func() { // nodes without a leader start elections
-		for _, i := range w.Perm(maxNodes) {
-			if p := w.nodes[i]; p != nil && w.leaderless(p) {
-				w.elect(p)
+func (sim *simulation) simulate() {
+	sim.repeat(Length/2, func() { // nodes without a leader start elections
+		for _, i := range sim.Perm(maxNodes) {
+			if p := sim.nodes[i]; p != nil && sim.leaderless(p) {
+				sim.elect(p)
 			}
 		}
 	})
-	w.repeat(20*time.Millisecond, func() { w.checkReads(w.IntN(keys + 1)) })
-	w.repeat(20*time.Millisecond, func() {
-		for _, p := range w.nodes {
+	sim.repeat(20*time.Millisecond, func() { sim.checkReads(sim.IntN(keys + 1)) })
+	sim.repeat(20*time.Millisecond, func() {
+		for _, p := range sim.nodes {
 			if p != nil && !p.down {
-				w.write(p, w.IntN(keys))
+				sim.write(p, sim.IntN(keys))
 			}
 		}
 	})
-	w.repeat(Length/4<<w.IntN(5), func() {
-		if w.odds > 0 {
-			w.injectFault(w.randomNode())
+	sim.repeat(Length/4<<sim.IntN(5), func() {
+		if sim.odds > 0 {
+			sim.injectFault(sim.randomNode())
 		}
 	})
-	w.run(4 * Length)
+	sim.run(4 * Length)
 }
 
 // checkReads reads key on a random node and, once that read completes, on every node.
-func (w *simulation) checkReads(key int) {
+func (sim *simulation) checkReads(key int) {
 	read := func(p *process, done func()) {
-		if p != nil && !p.down && p.pausedUntil <= w.now {
-			w.read(p, key, w.version(key, w.observed), done)
+		if p != nil && !p.down && p.pausedUntil <= sim.now {
+			sim.read(p, key, sim.version(key, sim.observed), done)
 		}
 	}
-	read(w.randomNode(), func() {
-		for _, p := range w.nodes {
+	read(sim.randomNode(), func() {
+		for _, p := range sim.nodes {
 			read(p, func() {})
 		}
 	})
 }
 
 // injectFault injects a random crash, partition, pause, slow link, election or membership change.
-func (w *simulation) injectFault(p *process) {
-	d := w.upTo(2 * Length)
-	switch w.IntN(10) {
+func (sim *simulation) injectFault(p *process) {
+	d := sim.upTo(2 * Length)
+	switch sim.IntN(10) {
 	case 0:
-		w.kill(p, d)
+		sim.kill(p, d)
 	case 1: // partition p and restart all other nodes
 		p.side = 1 - p.side
-		for _, other := range w.nodes {
+		for _, other := range sim.nodes {
 			if other != nil && other != p {
-				w.kill(other, d/20)
+				sim.kill(other, d/20)
 			}
 		}
-		w.push(d/10, nil, func() { w.elect(w.randomNode()) })
+		sim.push(d/10, nil, func() { sim.elect(sim.randomNode()) })
 	case 2:
-		if p.pausedUntil = w.now + d; w.frozen {
+		if p.pausedUntil = sim.now + d; sim.frozen {
 			p.offset -= d
 		}
 		for key := range keys + 1 { // reads that queued up during the pause
-			w.push(d, p, func() { w.read(p, key, w.version(key, w.observed), func() {}) })
+			sim.push(d, p, func() { sim.read(p, key, sim.version(key, sim.observed), func() {}) })
 		}
 	case 3:
 		p.side = 1 - p.side
 	case 4:
-		w.elect(w.randomNode())
+		sim.elect(sim.randomNode())
 	case 5, 6:
-		id := w.IntN(maxNodes)
-		for _, leader := range w.nodes {
+		id := sim.IntN(maxNodes)
+		for _, leader := range sim.nodes {
 			if leader != nil && !leader.down {
-				w.changeMembership(leader, id)
+				sim.changeMembership(leader, id)
 			}
 		}
 	case 7:
@@ -108,8 +108,8 @@ func (w *simulation) injectFault(p *process) {
 		}
 	case 8: // graceful shutdown
 		if l := p.conn; l != nil && !p.down {
-			w.sendToLeader(l, p.holder.End(w.clock(p)))
-			w.push(time.Millisecond, p, func() { w.kill(p, d) })
+			sim.sendToLeader(l, p.holder.End(sim.clock(p)))
+			sim.push(time.Millisecond, p, func() { sim.kill(p, d) })
 		}
 	case 9:
 		p.latency = d / 4
@@ -117,22 +117,22 @@ func (w *simulation) injectFault(p *process) {
 }
 
 // kill crashes p and restarts it after d. Leaders may detect that the process is dead.
-func (w *simulation) kill(p *process, d time.Duration) {
+func (sim *simulation) kill(p *process, d time.Duration) {
 	if p.down {
 		return
 	}
 	p.down = true
-	w.push(d, nil, func() { w.start(*p) })
-	for _, leader := range w.nodes {
+	sim.push(d, nil, func() { sim.start(*p) })
+	for _, leader := range sim.nodes {
 		if leader == nil || leader.lead == nil {
 			continue
 		}
 		r := leader.lead
-		w.after(leader, 0, func() {
+		sim.after(leader, 0, func() {
 			s := r.lease.Newest(name(p.id))
-			w.after(leader, 0, func() {
-				if w.nodes[p.id].down {
-					w.after(leader, 0, func() { r.lease.Revoke(s) })
+			sim.after(leader, 0, func() {
+				if sim.nodes[p.id].down {
+					sim.after(leader, 0, func() { r.lease.Revoke(s) })
 				}
 			})
 		})
@@ -140,23 +140,23 @@ func (w *simulation) kill(p *process, d time.Duration) {
 }
 
 // heal stops injecting faults, waits for recovery and returns the members that cannot serve reads.
-func (w *simulation) heal() (unavailable []string) {
-	w.odds = 0
-	for _, p := range w.nodes {
+func (sim *simulation) heal() (unavailable []string) {
+	sim.odds = 0
+	for _, p := range sim.nodes {
 		if p != nil {
 			p.side, p.pausedUntil = 0, 0
 			p.applyLag, p.latency = 0, 0
 		}
 	}
-	w.run(w.now + 4*Length)
+	sim.run(sim.now + 4*Length)
 	served := map[string]bool{}
-	for _, p := range w.nodes {
+	for _, p := range sim.nodes {
 		if p != nil && !p.down {
-			w.read(p, keys, w.observed, func() { served[name(p.id)] = true })
+			sim.read(p, keys, sim.observed, func() { served[name(p.id)] = true })
 		}
 	}
-	w.run(w.now + Length/5)
-	for _, m := range w.members {
+	sim.run(sim.now + Length/5)
+	for _, m := range sim.members {
 		if !served[m.ID] {
 			unavailable = append(unavailable, m.ID)
 		}

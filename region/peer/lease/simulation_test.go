@@ -114,114 +114,116 @@ func newSimulation(seed uint64) *simulation {
 
 // addNode starts a new node with a random clock offset and drift. Some nodes also apply records late, because a
 // wrong lease causes a stale read only on a node that is behind.
-func (w *simulation) addNode(id int) {
-	p := process{id: id, rate: w.Int64N(9000) - 4500, offset: time.Second + w.upTo(1e15)}
-	if w.odds > 0 && w.IntN(2) == 0 {
-		p.applyLag = w.upTo(Length / 2)
+func (sim *simulation) addNode(id int) {
+	p := process{id: id, rate: sim.Int64N(9000) - 4500, offset: time.Second + sim.upTo(1e15)}
+	if sim.odds > 0 && sim.IntN(2) == 0 {
+		p.applyLag = sim.upTo(Length / 2)
 	}
-	w.start(p)
+	sim.start(p)
 }
 
 func name(id int) string { return fmt.Sprint("n", id) }
 
-func (w *simulation) member(id int) (m Member, ok bool) {
-	i := slices.IndexFunc(w.members, func(m Member) bool { return m.ID == name(id) })
+func (sim *simulation) member(id int) (m Member, ok bool) {
+	i := slices.IndexFunc(sim.members, func(m Member) bool { return m.ID == name(id) })
 	if i < 0 {
 		return m, false
 	}
-	return w.members[i], true
+	return sim.members[i], true
 }
 
 // start starts a process from the persistent state of the previous one.
-func (w *simulation) start(prev process) {
+func (sim *simulation) start(prev process) {
 	p := &prev
 	p.down, p.leader, p.lead, p.conn = false, -1, nil, nil
-	p.applied -= min(p.applied, w.IntN(3)) // unsynced applied state may be lost
-	p.lessee = NewLessee(w.clock(p))
+	p.applied -= min(p.applied, sim.IntN(3)) // unsynced applied state may be lost
+	p.lessee = NewLessee(sim.clock(p))
 	p.holder = p.lessee.Open(p.term)
-	w.nodes[p.id] = p
-	w.renew(p)
+	sim.nodes[p.id] = p
+	sim.renew(p)
 }
 
-func (w *simulation) clock(p *process) time.Duration {
-	return w.now + w.now/1000*time.Duration(p.rate)/1000 + p.offset
+func (sim *simulation) clock(p *process) time.Duration {
+	return sim.now + sim.now/1000*time.Duration(p.rate)/1000 + p.offset
 }
 
-func (w *simulation) push(d time.Duration, p *process, f func()) {
-	w.pushed++
-	heap.Push(&w.queue, event{w.now + d, w.pushed, p, f})
+func (sim *simulation) push(d time.Duration, p *process, f func()) {
+	sim.pushed++
+	heap.Push(&sim.queue, event{sim.now + d, sim.pushed, p, f})
 }
 
 // run processes events up to the given time, stopping early on a stale read.
-func (w *simulation) run(until time.Duration) {
-	for w.stale == "" && len(w.queue) > 0 && w.queue[0].at <= until {
-		e := heap.Pop(&w.queue).(event)
-		w.now = max(w.now, e.at)
-		if p := e.on; p != nil && p.pausedUntil > w.now {
-			w.push(p.pausedUntil-w.now+w.upTo(5*time.Millisecond), p, e.f)
+func (sim *simulation) run(until time.Duration) {
+	for sim.stale == "" && len(sim.queue) > 0 && sim.queue[0].at <= until {
+		e := heap.Pop(&sim.queue).(event)
+		sim.now = max(sim.now, e.at)
+		if p := e.on; p != nil && p.pausedUntil > sim.now {
+			sim.push(p.pausedUntil-sim.now+sim.upTo(5*time.Millisecond), p, e.f)
 		} else if p == nil || !p.down {
 			e.f()
 		}
 	}
-	w.now = max(w.now, until)
+	sim.now = max(sim.now, until)
 }
 
-func (w *simulation) upTo(d time.Duration) time.Duration { return time.Duration(w.Int64N(int64(d))) }
+func (sim *simulation) upTo(d time.Duration) time.Duration {
+	return time.Duration(sim.Int64N(int64(d)))
+}
 
-func (w *simulation) shouldFail() bool { return w.odds > 0 && w.IntN(w.odds) == 0 }
+func (sim *simulation) shouldFail() bool { return sim.odds > 0 && sim.IntN(sim.odds) == 0 }
 
 // after schedules f on p after d plus jitter, and occasionally after a long stall.
-func (w *simulation) after(p *process, d time.Duration, f func()) {
-	if w.shouldFail() {
-		d += w.upTo(2 * Length)
+func (sim *simulation) after(p *process, d time.Duration, f func()) {
+	if sim.shouldFail() {
+		d += sim.upTo(2 * Length)
 	}
-	w.push(d+w.upTo(50*time.Microsecond), p, f)
+	sim.push(d+sim.upTo(50*time.Microsecond), p, f)
 }
 
 // maybePause occasionally runs other events in the middle of a read on p, and may pause p. It always does the
 // former while p is connecting, so that the first grant can arrive during the read.
-func (w *simulation) maybePause(p *process) {
-	if w.nested || w.odds == 0 {
+func (sim *simulation) maybePause(p *process) {
+	if sim.nested || sim.odds == 0 {
 		return
 	}
-	w.nested = true
+	sim.nested = true
 	switch {
-	case w.IntN(30) == 0:
-		if w.IntN(2) == 0 {
-			p.pausedUntil = w.now + w.upTo(2*Length)
+	case sim.IntN(30) == 0:
+		if sim.IntN(2) == 0 {
+			p.pausedUntil = sim.now + sim.upTo(2*Length)
 		}
-		w.run(max(w.now, p.pausedUntil) + w.upTo(time.Millisecond<<w.IntN(9)))
+		sim.run(max(sim.now, p.pausedUntil) + sim.upTo(time.Millisecond<<sim.IntN(9)))
 	case p.holder.echo == 0:
-		w.run(w.now + w.upTo(2*time.Millisecond))
+		sim.run(sim.now + sim.upTo(2*time.Millisecond))
 	}
-	w.nested = false
+	sim.nested = false
 }
 
 // wait polls left and calls f once it returns 0, unless p has lost leadership.
-func (w *simulation) wait(p *process, r *leaderState, left func(now time.Duration) time.Duration, f func()) {
-	if p.lead != r {
+func (sim *simulation) wait(p *process, s *leaderState, left func(now time.Duration) time.Duration, f func()) {
+	if p.lead != s {
 		return
 	}
-	if left(w.clock(p)) == 0 {
+	if left(sim.clock(p)) == 0 {
 		f()
 		return
 	}
-	w.after(p, min(left(w.clock(p)), 2*time.Millisecond), func() { w.wait(p, r, left, f) })
+	sim.after(p, min(left(sim.clock(p)), 2*time.Millisecond), func() { sim.wait(p, s, left, f) })
 }
 
 // reaches reports whether two nodes are on the same side of the partition.
-func (w *simulation) reaches(a, b *process) bool { return a == b || a.side == b.side }
+func (sim *simulation) reaches(a, b *process) bool { return a == b || a.side == b.side }
 
 // send runs f on another node after a network delay, unless the message is lost.
-func (w *simulation) send(from, to *process, f func()) {
-	if w.reaches(from, to) && !w.shouldFail() {
-		w.push(100*time.Microsecond+w.upTo(300*time.Microsecond), to, f)
+func (sim *simulation) send(from, to *process, f func()) {
+	if sim.reaches(from, to) && !sim.shouldFail() {
+		sim.push(100*time.Microsecond+sim.upTo(300*time.Microsecond), to, f)
 	}
 }
 
 // transmit sends a message on a lease connection. As with TCP, messages arrive in order, and a
 // partition delays them rather than dropping them.
-func (w *simulation) transmit(l *leaseConn, back bool, f func()) {
+func (sim *simulation) transmit(l *leaseConn, back bool, f func()) {
 	if l.broken {
 		return
 	}
@@ -230,22 +232,22 @@ func (w *simulation) transmit(l *leaseConn, back bool, f func()) {
 		from, to, direction = l.leader, l.node, &l.toNode
 	}
 	*direction = append(*direction, f)
-	d := 50*time.Microsecond + w.upTo(300*time.Microsecond)
+	d := 50*time.Microsecond + sim.upTo(300*time.Microsecond)
 	if from != to {
 		d += to.latency
 	}
-	if w.shouldFail() {
-		d += w.upTo(2 * Length)
+	if sim.shouldFail() {
+		d += sim.upTo(2 * Length)
 	}
 	var arrive func()
 	arrive = func() {
-		if !w.reaches(from, to) {
-			w.push(5*time.Millisecond, to, arrive)
+		if !sim.reaches(from, to) {
+			sim.push(5*time.Millisecond, to, arrive)
 			return
 		}
 		first := (*direction)[0]
 		*direction = (*direction)[1:]
 		first()
 	}
-	w.push(d, to, arrive)
+	sim.push(d, to, arrive)
 }

@@ -53,15 +53,15 @@ type ExternalCert struct {
 
 // find returns the certificate if it is valid for the client's SNI name or target IP address, or
 // nil.
-func (g *ExternalCert) find(hello *tls.ClientHelloInfo) *tls.Certificate {
-	if g == nil {
+func (e *ExternalCert) find(hello *tls.ClientHelloInfo) *tls.Certificate {
+	if e == nil {
 		return nil
 	}
 	serverName := hello.ServerName
 	if at, ok := hello.Conn.LocalAddr().(*net.TCPAddr); ok && serverName == "" {
 		serverName = at.IP.String()
 	}
-	if c := g.newest(); c != nil && c.Leaf.VerifyHostname(serverName) == nil {
+	if c := e.newest(); c != nil && c.Leaf.VerifyHostname(serverName) == nil {
 		return c
 	}
 	return nil
@@ -69,31 +69,31 @@ func (g *ExternalCert) find(hello *tls.ClientHelloInfo) *tls.Certificate {
 
 // newest reloads the certificate and key if they changed. It keeps the previous pair if the new one
 // is invalid.
-func (g *ExternalCert) newest() *tls.Certificate {
-	g.mu.Lock()
-	defer g.mu.Unlock()
+func (e *ExternalCert) newest() *tls.Certificate {
+	e.mu.Lock()
+	defer e.mu.Unlock()
 	var now [2]time.Time
-	for i, path := range []string{g.Certificate, g.Key} {
+	for i, path := range []string{e.Certificate, e.Key} {
 		info, err := os.Stat(path)
 		if err != nil {
 			continue
 		}
 		if !info.Mode().IsRegular() { // a path such as /dev/fd/7 may now name a pipe, whose read would block
-			return g.current
+			return e.current
 		}
 		now[i] = info.ModTime()
 	}
-	if now == g.seen {
-		return g.current
+	if now == e.seen {
+		return e.current
 	}
-	g.seen = now
-	next, err := ReadPair(g.Certificate, g.Key)
+	e.seen = now
+	next, err := ReadPair(e.Certificate, e.Key)
 	if err != nil {
-		g.Log.Warn("cannot reload the TLS certificate; keeping the previous one", "file", g.Certificate, "err", err)
-		return g.current
+		e.Log.Warn("cannot reload the TLS certificate; keeping the previous one", "file", e.Certificate, "err", err)
+		return e.current
 	}
-	g.current = &next
-	return g.current
+	e.current = &next
+	return e.current
 }
 
 // serverCert issues a server certificate for the client's SNI name or target IP address. It rejects
@@ -197,11 +197,11 @@ type prefixedConn struct {
 }
 
 // Read implements net.Conn.
-func (b *prefixedConn) Read(p []byte) (int, error) {
-	if len(b.read) == 0 {
-		return b.Conn.Read(p)
+func (c *prefixedConn) Read(p []byte) (int, error) {
+	if len(c.read) == 0 {
+		return c.Conn.Read(p)
 	}
-	n := copy(p, b.read)
-	b.read = b.read[n:]
+	n := copy(p, c.read)
+	c.read = c.read[n:]
 	return n, nil
 }

@@ -32,39 +32,39 @@ type kmsProvider struct {
 	Blob     []byte `json:"blob"`
 }
 
-func (r *kmsProvider) location() string { return r.Key + "," + r.Endpoint }
+func (p *kmsProvider) location() string { return p.Key + "," + p.Endpoint }
 
-func (r *kmsProvider) parse(text string) error {
+func (p *kmsProvider) parse(text string) error {
 	key, rest, more := strings.Cut(text, ",")
 	if more {
 		given, err := settings(rest, "endpoint")
 		if err != nil {
 			return err
 		}
-		r.Endpoint = given["endpoint"]
+		p.Endpoint = given["endpoint"]
 	}
-	r.Key = key
-	_, err := r.region()
+	p.Key = key
+	_, err := p.region()
 	return err
 }
 
-func (r *kmsProvider) region() (string, error) {
-	name, err := arn.Parse(r.Key)
+func (p *kmsProvider) region() (string, error) {
+	name, err := arn.Parse(p.Key)
 	if err != nil || name.Region == "" {
-		return "", fmt.Errorf("%.200q is not the ARN of a KMS key", r.Key)
+		return "", fmt.Errorf("%.200q is not the ARN of a KMS key", p.Key)
 	}
 	return name.Region, nil
 }
 
 // context returns the encryption context, which also appears in the external KMS's audit log.
-func (r *kmsProvider) context() map[string]string {
+func (p *kmsProvider) context() map[string]string {
 	return map[string]string{"meridian": "root key of a node"}
 }
 
 // loadConfig ignores the variables of `meridian env` only if the key is at AWS. Any other endpoint may be a Meridian
 // cluster that needs those credentials and certificates, and without them the node would stay sealed.
-func (r *kmsProvider) loadConfig(ctx context.Context, region string) (aws.Config, error) {
-	if r.Endpoint == "" || awsEndpoint.MatchString(r.Endpoint) {
+func (p *kmsProvider) loadConfig(ctx context.Context, region string) (aws.Config, error) {
+	if p.Endpoint == "" || awsEndpoint.MatchString(p.Endpoint) {
 		return awsconfig.ForRegion(ctx, region)
 	}
 	return config.LoadDefaultConfig(ctx, config.WithRegion(region))
@@ -72,16 +72,16 @@ func (r *kmsProvider) loadConfig(ctx context.Context, region string) (aws.Config
 
 // client returns a KMS client for the key's Region. It ignores endpoint environment variables,
 // which may point to this cluster.
-func (r *kmsProvider) client(ctx context.Context) (*kms.Client, error) {
-	region, err := r.region()
+func (p *kmsProvider) client(ctx context.Context) (*kms.Client, error) {
+	region, err := p.region()
 	if err != nil {
 		return nil, err
 	}
-	c, err := r.loadConfig(ctx, region)
+	c, err := p.loadConfig(ctx, region)
 	if err != nil {
 		return nil, err
 	}
-	endpoint := r.Endpoint
+	endpoint := p.Endpoint
 	if endpoint == "" {
 		e, err := kms.NewDefaultEndpointResolverV2().ResolveEndpoint(ctx, kms.EndpointParameters{Region: &region})
 		if err != nil {
@@ -92,31 +92,31 @@ func (r *kmsProvider) client(ctx context.Context) (*kms.Client, error) {
 	return kms.NewFromConfig(c, func(o *kms.Options) { o.BaseEndpoint = aws.String(endpoint) }), nil
 }
 
-func (r *kmsProvider) generate(ctx context.Context, _ Secrets) ([]byte, error) {
+func (p *kmsProvider) generate(ctx context.Context, _ Secrets) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, kmsTimeout)
 	defer cancel()
-	client, err := r.client(ctx)
+	client, err := p.client(ctx)
 	if err != nil {
 		return nil, err
 	}
 	key := make([]byte, keyBytes)
 	_, _ = rand.Read(key) // crypto/rand.Read never fails
-	out, err := client.Encrypt(ctx, &kms.EncryptInput{KeyId: &r.Key, Plaintext: key, EncryptionContext: r.context()})
+	out, err := client.Encrypt(ctx, &kms.EncryptInput{KeyId: &p.Key, Plaintext: key, EncryptionContext: p.context()})
 	if err != nil {
 		return nil, err
 	}
-	r.Blob = out.CiphertextBlob
+	p.Blob = out.CiphertextBlob
 	return key, nil
 }
 
-func (r *kmsProvider) open(ctx context.Context, _ Secrets) ([]byte, error) {
+func (p *kmsProvider) open(ctx context.Context, _ Secrets) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, kmsTimeout)
 	defer cancel()
-	client, err := r.client(ctx)
+	client, err := p.client(ctx)
 	if err != nil {
 		return nil, err
 	}
-	in := &kms.DecryptInput{KeyId: &r.Key, CiphertextBlob: r.Blob, EncryptionContext: r.context()}
+	in := &kms.DecryptInput{KeyId: &p.Key, CiphertextBlob: p.Blob, EncryptionContext: p.context()}
 	out, err := client.Decrypt(ctx, in)
 	if err != nil {
 		return nil, err

@@ -43,12 +43,12 @@ const (
 //
 // While it waits, it publishes a status with the number of the attempt and the reason why the previous
 // one failed. Send takes a higher number to mean that its secrets were rejected.
-func (d Unsealer) Await(ctx context.Context, note string, reason error) (*keyring.Lock, error) {
-	if err := d.createPipe(); err != nil {
+func (u Unsealer) Await(ctx context.Context, note string, reason error) (*keyring.Lock, error) {
+	if err := u.createPipe(); err != nil {
 		return nil, fmt.Errorf("create the named pipe that receives the unseal passphrase: %w", err)
 	}
-	defer func() { _ = d.close() }()
-	pipe, err := os.OpenFile(d.Pipe, os.O_RDWR|syscall.O_NONBLOCK, 0) // O_RDWR avoids EOF when a writer closes the pipe
+	defer func() { _ = u.close() }()
+	pipe, err := os.OpenFile(u.Pipe, os.O_RDWR|syscall.O_NONBLOCK, 0) // O_RDWR avoids EOF when a writer closes the pipe
 	if err != nil {
 		return nil, err
 	}
@@ -58,7 +58,7 @@ func (d Unsealer) Await(ctx context.Context, note string, reason error) (*keyrin
 	usesKMS := strings.HasPrefix(note, `{"kms"`) // a KMS needs no secret, so it is retried after every timeout
 	reader := bufio.NewReaderSize(pipe, maxSecrets)
 	for attempt := 1; ; attempt++ {
-		if err := d.writeStatus(Sealed{PID: os.Getpid(), Attempt: attempt, Reason: reason.Error()}); err != nil {
+		if err := u.writeStatus(Sealed{PID: os.Getpid(), Attempt: attempt, Reason: reason.Error()}); err != nil {
 			return nil, err
 		}
 		secrets := SecretsFromEnv()
@@ -84,26 +84,26 @@ func (d Unsealer) Await(ctx context.Context, note string, reason error) (*keyrin
 }
 
 // createPipe creates the named pipe, replacing any that an earlier process left behind.
-func (d Unsealer) createPipe() error {
-	if err := d.close(); err != nil {
+func (u Unsealer) createPipe() error {
+	if err := u.close(); err != nil {
 		return err
 	}
-	return syscall.Mkfifo(d.Pipe, 0o600)
+	return syscall.Mkfifo(u.Pipe, 0o600)
 }
 
-func (d Unsealer) writeStatus(s Sealed) error {
+func (u Unsealer) writeStatus(s Sealed) error {
 	text, err := json.Marshal(s)
 	if err != nil {
 		return err
 	}
-	if err := os.WriteFile(d.State+".new", text, 0o600); err != nil {
+	if err := os.WriteFile(u.State+".new", text, 0o600); err != nil {
 		return err
 	}
-	return os.Rename(d.State+".new", d.State)
+	return os.Rename(u.State+".new", u.State)
 }
 
-func (d Unsealer) close() (err error) {
-	for _, path := range []string{d.State, d.Pipe} {
+func (u Unsealer) close() (err error) {
+	for _, path := range []string{u.State, u.Pipe} {
 		if e := os.Remove(path); !errors.Is(e, fs.ErrNotExist) {
 			err = errors.Join(err, e)
 		}
@@ -113,14 +113,14 @@ func (d Unsealer) close() (err error) {
 
 // Status reports whether the node is sealed. A crashed node may leave a stale status file, so
 // callers must check that the PID is alive.
-func (d Unsealer) Status() (s Sealed, sealed bool) {
-	text, err := os.ReadFile(d.State)
+func (u Unsealer) Status() (s Sealed, sealed bool) {
+	text, err := os.ReadFile(u.State)
 	return s, err == nil && json.Unmarshal(text, &s) == nil
 }
 
 // Send sends secrets to a sealed node and waits until the node accepts or rejects them.
-func (d Unsealer) Send(ctx context.Context, s Secrets) error {
-	before, sealed := d.Status()
+func (u Unsealer) Send(ctx context.Context, s Secrets) error {
+	before, sealed := u.Status()
 	if !sealed {
 		return nil
 	}
@@ -133,7 +133,7 @@ func (d Unsealer) Send(ctx context.Context, s Secrets) error {
 	if len(line) > maxSecrets {
 		return errors.New("the passphrase is too long")
 	}
-	pipe, err := os.OpenFile(d.Pipe, os.O_WRONLY|syscall.O_NONBLOCK, 0)
+	pipe, err := os.OpenFile(u.Pipe, os.O_WRONLY|syscall.O_NONBLOCK, 0)
 	if err != nil {
 		return fmt.Errorf("the node is not listening on its unseal pipe, so it cannot receive the passphrase: %w", err)
 	}
@@ -144,7 +144,7 @@ func (d Unsealer) Send(ctx context.Context, s Secrets) error {
 	ctx, cancel := context.WithTimeout(ctx, unsealTimeout)
 	defer cancel()
 	for tick := time.NewTicker(20 * time.Millisecond); ; {
-		now, sealed := d.Status()
+		now, sealed := u.Status()
 		switch {
 		case !sealed:
 			return nil

@@ -68,15 +68,15 @@ func (r reader) digest() (d Digest) {
 	return d
 }
 
-// checkNext verifies that next directly follows e in the hash chain. If next.Seq is past the last
-// record, it verifies instead that e matches the store's metadata m.
-func (e Stored) checkNext(next Stored, m Meta) error {
+// checkNext verifies that next directly follows s in the hash chain. If next.Seq is past the last
+// record, it verifies instead that s matches the store's metadata m.
+func (s Stored) checkNext(next Stored, m Meta) error {
 	switch {
-	case e.Seq+1 != next.Seq:
-		return fmt.Errorf("event log is damaged: record %d follows record %d", next.Seq, e.Seq)
-	case next.Seq <= m.Seq && ChainNext(e.Chain, next.Record) != next.Chain:
+	case s.Seq+1 != next.Seq:
+		return fmt.Errorf("event log is damaged: record %d follows record %d", next.Seq, s.Seq)
+	case next.Seq <= m.Seq && ChainNext(s.Chain, next.Record) != next.Chain:
 		return fmt.Errorf("event log is damaged: the hash chain breaks at record %d", next.Seq)
-	case next.Seq > m.Seq && (e.Chain != m.Chain || e.Digest != m.Digest):
+	case next.Seq > m.Seq && (s.Chain != m.Chain || s.Digest != m.Digest):
 		return errors.New("event log is damaged: the last record does not match the store's metadata")
 	}
 	return nil

@@ -92,71 +92,71 @@ type rewriter struct {
 	head    *queueHead // cached queue head of the new database
 }
 
-// run loads the input snapshot into the scratch database w.old, rebuilds the state at the restore
-// point in w.new, and writes w.new to out as a snapshot.
-func (w *rewriter) run(in io.Reader, scratch string, out io.Writer) (err error) {
+// run loads the input snapshot into the scratch database r.old, rebuilds the state at the restore
+// point in r.new, and writes r.new to out as a snapshot.
+func (r *rewriter) run(in io.Reader, scratch string, out io.Writer) (err error) {
 	stream, err := newStreamReader(in, stateMagic)
 	if err != nil {
 		return err
 	}
 	stateLevel := stream.header.Feature // not the level of the build that wrote the snapshot
-	if err := checkLevel(w.options.Domain, stateLevel); err != nil {
+	if err := checkLevel(r.options.Domain, stateLevel); err != nil {
 		return err
 	}
 
-	for name, db := range map[string]**pebble.DB{"old": &w.old, "new": &w.new} {
-		*db, err = w.files.openDB(vfs.Default.PathJoin(scratch, name))
+	for name, db := range map[string]**pebble.DB{"old": &r.old, "new": &r.new} {
+		*db, err = r.files.openDB(vfs.Default.PathJoin(scratch, name))
 		if err != nil {
 			return err
 		}
 		defer func() { err = errors.Join(err, (*db).Close()) }()
 	}
-	if err := fill(w.old, stream, pebble.NoSync); err != nil {
+	if err := fill(r.old, stream, pebble.NoSync); err != nil {
 		return fmt.Errorf("in the frame at byte %d: %w", stream.at, err)
 	}
-	w.From = stream.header.Meta // the input's metadata
-	w.initMeta()                // the output's
+	r.From = stream.header.Meta // the input's metadata
+	r.initMeta()                // the output's
 
 	// A replay starts at the first log record, which may have been moved to an archive. The latest state can
 	// be copied instead, so that restoring it does not depend on the archive.
-	rebuild := w.replay
-	wantsLatest := w.options.Seq == 0 && w.options.At == 0 // no restore point, by sequence number or by time
-	partlyArchived := w.From.Archived.Seq > 0
+	rebuild := r.replay
+	wantsLatest := r.options.Seq == 0 && r.options.At == 0 // no restore point, by sequence number or by time
+	partlyArchived := r.From.Archived.Seq > 0
 	if wantsLatest && partlyArchived {
-		rebuild = w.copyRows
+		rebuild = r.copyRows
 	}
 	if err := rebuild(); err != nil {
 		return err
 	}
-	if err := w.copySecrets(); err != nil { // key material is not in the log records
+	if err := r.copySecrets(); err != nil { // key material is not in the log records
 		return err
 	}
 
-	if o := w.options; o.Inspect != nil { // lets the caller inspect the rebuilt state
-		o.Inspect(reader{w.new, panicOnRead})
+	if o := r.options; o.Inspect != nil { // lets the caller inspect the rebuilt state
+		o.Inspect(reader{r.new, panicOnRead})
 	}
-	return w.stream(out)
+	return r.stream(out)
 }
 
 // initMeta sets the output's identity and the start of its hash chain.
-func (w *rewriter) initMeta() {
-	w.Meta = Meta{ClusterID: w.From.ClusterID, Region: w.From.Region, Life: w.From.Life}
-	if w.options.ClusterID != "" {
-		w.Meta.ClusterID = w.options.ClusterID
+func (r *rewriter) initMeta() {
+	r.Meta = Meta{ClusterID: r.From.ClusterID, Region: r.From.Region, Life: r.From.Life}
+	if r.options.ClusterID != "" {
+		r.Meta.ClusterID = r.options.ClusterID
 	}
-	if w.options.Life != 0 {
-		w.Meta.Life = w.options.Life
+	if r.options.Life != 0 {
+		r.Meta.Life = r.options.Life
 	}
-	w.Meta.Chain = chainStart(w.Meta.ClusterID, w.Meta.Region, w.Meta.Life)
+	r.Meta.Chain = chainStart(r.Meta.ClusterID, r.Meta.Region, r.Meta.Life)
 }
 
 // copyRows copies the state's rows instead of replaying the log. It is used to restore the latest
 // state when the log's first records have been archived. The retained records keep their original
 // hash chain.
-func (w *rewriter) copyRows() error {
-	b := w.new.NewBatch()
+func (r *rewriter) copyRows() error {
+	b := r.new.NewBatch()
 	defer func() { _ = b.Close() }()
-	for key, value := range (reader{w.old, panicOnRead}).Scan(nil, nil) {
+	for key, value := range (reader{r.old, panicOnRead}).Scan(nil, nil) {
 		if !hasPrefixIn(snapshotted, key) || key[0] == secrets { // copySecrets handles key material
 			continue
 		}
@@ -164,7 +164,7 @@ func (w *rewriter) copyRows() error {
 			return err
 		}
 		if b.Len() > maxBatch {
-			if err := w.files.err(); err != nil {
+			if err := r.files.err(); err != nil {
 				return err
 			}
 			if err := b.Commit(pebble.NoSync); err != nil {
@@ -173,25 +173,25 @@ func (w *rewriter) copyRows() error {
 			b.Reset()
 		}
 	}
-	m := w.From
-	m.ClusterID, m.Life = w.Meta.ClusterID, w.Meta.Life
-	w.Meta = m
+	m := r.From
+	m.ClusterID, m.Life = r.Meta.ClusterID, r.Meta.Life
+	r.Meta = m
 	return b.Commit(pebble.NoSync)
 }
 
 // replay applies the log records up to the restore point to the new database. The restore point is a
 // last sequence number (Seq), a last time (At) or both; zero means no limit.
 //
-// w.From is the position of the input snapshot, and w.Meta that of the new database, which each record advances.
-func (w *rewriter) replay() error {
-	o := w.options
+// r.From is the position of the input snapshot, and r.Meta that of the new database, which each record advances.
+func (r *rewriter) replay() error {
+	o := r.options
 	const firstSeq = 1
-	input, archive := reader{w.old, panicOnRead}, o.Archive
-	for e, err := range input.history(w.From, archive, firstSeq) { // archived records first, then retained ones
+	input, archive := reader{r.old, panicOnRead}, o.Archive
+	for e, err := range input.history(r.From, archive, firstSeq) { // archived records first, then retained ones
 		if err != nil {
 			return fmt.Errorf("replaying to the restore point requires the complete event log: %w", err)
 		}
-		if err := w.files.err(); err != nil { // a failed disk write, which is hidden from Pebble
+		if err := r.files.err(); err != nil { // a failed disk write, which is hidden from Pebble
 			return err
 		}
 		record, err := o.Domain.Decode(e.Record)
@@ -202,70 +202,70 @@ func (w *rewriter) replay() error {
 		if pastRestorePoint {
 			break
 		}
-		if err := w.evolve(e, record); err != nil { // applies the record
+		if err := r.evolve(e, record); err != nil { // applies the record
 			return fmt.Errorf("record %d: %w", e.Seq, err)
 		}
 	}
 	switch {
-	case o.Seq > w.Meta.Seq && o.At == 0: // with a time limit too, stopping before o.Seq is no error
-		return fmt.Errorf("the event log ends with record %d, before the requested record %d", w.Meta.Seq, o.Seq)
-	case w.Meta.Seq == w.From.Seq: // all records were replayed; include the empty Raft entries after them
-		w.Meta.Index, w.Meta.Term = w.From.Index, w.From.Term
+	case o.Seq > r.Meta.Seq && o.At == 0: // with a time limit too, stopping before o.Seq is no error
+		return fmt.Errorf("the event log ends with record %d, before the requested record %d", r.Meta.Seq, o.Seq)
+	case r.Meta.Seq == r.From.Seq: // all records were replayed; include the empty Raft entries after them
+		r.Meta.Index, r.Meta.Term = r.From.Index, r.From.Term
 	}
 	return nil
 }
 
-func (w *rewriter) evolve(e Stored, record *eventlog.Record) error {
-	b := newBatch(w.new, liveReader{reader: reader{w.new, panicOnRead}, head: w.head}, w.Meta)
+func (r *rewriter) evolve(s Stored, record *eventlog.Record) error {
+	b := newBatch(r.new, liveReader{reader: reader{r.new, panicOnRead}, head: r.head}, r.Meta)
 	defer b.w.b.Close() // only frees memory, so the error is ignored
-	b.meta.Index, b.meta.Term = e.Index, e.Term
-	if err := b.applyEvents(w.options.Domain, e.Record, record); err != nil {
+	b.meta.Index, b.meta.Term = s.Index, s.Term
+	if err := b.applyEvents(r.options.Domain, s.Record, record); err != nil {
 		return err
 	}
-	b.storeRecord(e.Record)
-	if b.meta.Digest != e.Digest {
-		return fmt.Errorf("replay produces digest %s, but the node stored %s", b.meta.Digest, e.Digest)
+	b.storeRecord(s.Record)
+	if b.meta.Digest != s.Digest {
+		return fmt.Errorf("replay produces digest %s, but the node stored %s", b.meta.Digest, s.Digest)
 	}
 	if err := b.write(); err != nil {
 		return err
 	}
-	w.Meta = b.meta
+	r.Meta = b.meta
 	return nil
 }
 
 // copySecrets copies the key material that the new state requires, and lists any that is
 // unavailable in Lost.
-func (w *rewriter) copySecrets() error {
-	from := reader{w.old, panicOnRead}
-	for id := range w.options.Domain.Materials(reader{w.new, panicOnRead}) {
+func (r *rewriter) copySecrets() error {
+	from := reader{r.old, panicOnRead}
+	for id := range r.options.Domain.Materials(reader{r.new, panicOnRead}) {
 		if id == [32]byte{} { // marks a rotation that never had key material, so nothing is lost
 			continue
 		}
 		value, ok := from.Get(secretKey(id))
-		if ok && w.options.HasLeaf != nil {
+		if ok && r.options.HasLeaf != nil {
 			leaf, err := leafOf(value)
 			if err != nil {
 				return err
 			}
-			ok = w.options.HasLeaf(leaf)
+			ok = r.options.HasLeaf(leaf)
 		}
 		if !ok {
-			w.Lost = append(w.Lost, id)
+			r.Lost = append(r.Lost, id)
 			continue
 		}
-		if err := w.new.Set(secretKey(id), value, pebble.NoSync); err != nil {
+		if err := r.new.Set(secretKey(id), value, pebble.NoSync); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (w *rewriter) stream(out io.Writer) error {
-	s, err := newStreamWriter(out, stateMagic, w.Meta, levelOf(w.options.Domain, reader{w.new, panicOnRead}))
+func (r *rewriter) stream(out io.Writer) error {
+	s, err := newStreamWriter(out, stateMagic, r.Meta, levelOf(r.options.Domain, reader{r.new, panicOnRead}))
 	if err != nil {
 		return err
 	}
-	for key, value := range (reader{w.new, panicOnRead}).Scan(nil, nil) {
+	for key, value := range (reader{r.new, panicOnRead}).Scan(nil, nil) {
 		if !hasPrefixIn(snapshotted, key) {
 			continue
 		}

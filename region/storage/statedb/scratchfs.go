@@ -130,15 +130,15 @@ type scratchTable struct {
 	fs *scratchFS
 }
 
-func (f scratchTable) Write(b []byte) (int, error) {
-	if err := f.fs.err(); err != nil {
+func (t scratchTable) Write(b []byte) (int, error) {
+	if err := t.fs.err(); err != nil {
 		return 0, err
 	}
-	n, err := f.File.Write(b)
-	return n, f.fs.record(err)
+	n, err := t.File.Write(b)
+	return n, t.fs.record(err)
 }
 
-func (f scratchTable) Close() error             { return f.fs.record(f.File.Close()) }
+func (t scratchTable) Close() error             { return t.fs.record(t.File.Close()) }
 func (scratchTable) Sync() error                { return nil }
 func (scratchTable) SyncData() error            { return nil }
 func (scratchTable) SyncTo(int64) (bool, error) { return false, nil }

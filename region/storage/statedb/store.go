@@ -288,7 +288,7 @@ func (s *pebbleStore) fatal(err error) error {
 type oneLine struct{ error }
 
 // Error implements error.
-func (e oneLine) Error() string { return strings.ReplaceAll(e.error.Error(), "\n", "; ") }
+func (l oneLine) Error() string { return strings.ReplaceAll(l.error.Error(), "\n", "; ") }
 
 // Unwrap returns the original error.
-func (e oneLine) Unwrap() error { return e.error }
+func (l oneLine) Unwrap() error { return l.error }

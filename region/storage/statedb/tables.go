@@ -71,14 +71,14 @@ func (c *tableChecker) check(path string) error {
 	return nil
 }
 
-func (c *tableChecker) checkBlock(f vfs.File, b block.Handle) error {
-	if b.Length == 0 { // the table has no block of this kind
+func (c *tableChecker) checkBlock(f vfs.File, h block.Handle) error {
+	if h.Length == 0 { // the table has no block of this kind
 		return nil
 	}
-	size := int(b.Length) + block.TrailerLen
+	size := int(h.Length) + block.TrailerLen
 	c.buffer = slices.Grow(c.buffer[:0], size)[:size]
-	if _, err := f.ReadAt(c.buffer, int64(b.Offset)); err != nil {
+	if _, err := f.ReadAt(c.buffer, int64(h.Offset)); err != nil {
 		return err
 	}
-	return block.ValidateChecksum(block.ChecksumTypeCRC32c, c.buffer, b)
+	return block.ValidateChecksum(block.ChecksumTypeCRC32c, c.buffer, h)
 }

@@ -325,27 +325,27 @@ func (v *verifier) checkChainOnly() bool {
 	return true
 }
 
-// checkLink verifies that e continues the hash chain from the preceding record and matches any hash
+// checkLink verifies that s continues the hash chain from the preceding record and matches any hash
 // that another process saved for it. It returns false if there is a gap in the sequence numbers.
-func (v *verifier) checkLink(last, e Stored) bool {
-	if e.Seq != last.Seq+1 {
+func (v *verifier) checkLink(last, s Stored) bool {
+	if s.Seq != last.Seq+1 {
 		v.ChainOK = false
-		v.problemAt(e.Seq, "record %d follows record %d", e.Seq, last.Seq)
+		v.problemAt(s.Seq, "record %d follows record %d", s.Seq, last.Seq)
 		return false
 	}
 	if o, ok := v.domain.(recordObserver); ok {
-		o.ObserveRecord(e)
+		o.ObserveRecord(s)
 	}
 
-	archived := e.Seq <= v.Meta.Archived.Seq // the archive reader has already verified its hash chain
-	if v.ChainOK && !archived && ChainNext(last.Chain, e.Record) != e.Chain {
+	archived := s.Seq <= v.Meta.Archived.Seq // the archive reader has already verified its hash chain
+	if v.ChainOK && !archived && ChainNext(last.Chain, s.Record) != s.Chain {
 		v.ChainOK = false
-		v.problemAt(e.Seq, "the hash chain breaks at record %d", e.Seq)
+		v.problemAt(s.Seq, "the hash chain breaks at record %d", s.Seq)
 	}
-	if witnessed, known := v.witnessed[e.Seq]; known && e.Chain != witnessed {
+	if witnessed, known := v.witnessed[s.Seq]; known && s.Chain != witnessed {
 		v.ChainOK = false
 		const format = "history up to record %d differs from the hash previously reported to other Regions"
-		v.problemAt(e.Seq, format, e.Seq)
+		v.problemAt(s.Seq, format, s.Seq)
 		clear(v.witnessed) // every later witness would differ too
 	}
 	return true
@@ -362,17 +362,17 @@ func (v *verifier) checkHead(last Stored) {
 	}
 }
 
-func (v *verifier) evolve(into *pebble.DB, state *Meta, e Stored) bool {
-	record, err := v.domain.Decode(e.Record)
+func (v *verifier) evolve(into *pebble.DB, state *Meta, s Stored) bool {
+	record, err := v.domain.Decode(s.Record)
 	if err != nil {
-		v.problemAt(e.Seq, "record %d: %v", e.Seq, err)
+		v.problemAt(s.Seq, "record %d: %v", s.Seq, err)
 		return false
 	}
 	b := newBatch(into, liveReader{reader: reader{into, panicOnRead}, head: v.head}, *state)
 	defer b.w.b.Close() // in memory, so the error is irrelevant
-	b.meta.Index, b.meta.Term = e.Index, e.Term
-	if err := b.applyEvents(v.domain, e.Record, record); err != nil {
-		v.problemAt(e.Seq, "record %d: %v", e.Seq, err)
+	b.meta.Index, b.meta.Term = s.Index, s.Term
+	if err := b.applyEvents(v.domain, s.Record, record); err != nil {
+		v.problemAt(s.Seq, "record %d: %v", s.Seq, err)
 		return false
 	}
 	if err := b.write(); err != nil {

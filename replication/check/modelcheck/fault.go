@@ -64,37 +64,37 @@ type stableState struct {
 }
 
 // recordStable records the outcomes of s, which was reached by last, if the fault can keep the Regions in it.
-func (x *search) recordStable(s *state, last edge) {
-	for i, c := range x.Calls {
-		if !s.calls[i].done() && !x.Fault.Stops(c.Region) {
+func (sr *search) recordStable(s *state, last edge) {
+	for i, c := range sr.Calls {
+		if !s.calls[i].done() && !sr.Fault.Stops(c.Region) {
 			return
 		}
 	}
-	if x.nextStep(&s.regions, x.outage) != nil {
+	if sr.nextStep(&s.regions, sr.outage) != nil {
 		return
 	}
-	rest := x.stable[s.regions]
+	rest := sr.stable[s.regions]
 	if rest == nil {
 		rest = &stableState{state: s}
-		x.stable[s.regions] = rest
+		sr.stable[s.regions] = rest
 	}
 
-	for _, seen := range x.clientResults(s.calls) {
-		o := x.newOutcome(seen, &s.regions)
-		if x.outcomes[o.id()] == nil {
-			x.setSchedule(o, x.faultPath(last, s.calls, seen))
-			x.outcomes[o.id()] = o
+	for _, seen := range sr.clientResults(s.calls) {
+		o := sr.newOutcome(seen, &s.regions)
+		if sr.outcomes[o.id()] == nil {
+			sr.setSchedule(o, sr.faultPath(last, s.calls, seen))
+			sr.outcomes[o.id()] = o
 		}
-		rest.outcomes = append(rest.outcomes, x.outcomes[o.id()])
+		rest.outcomes = append(rest.outcomes, sr.outcomes[o.id()])
 	}
 }
 
 // clientResults returns every combination of responses that clients can get, given the calls' progress when the fault
 // begins. A Region that stops fails its unfinished calls, and may fail to send the response to a finished one.
-func (x *search) clientResults(calls [MaxCalls]progress) [][MaxCalls]progress {
+func (sr *search) clientResults(calls [MaxCalls]progress) [][MaxCalls]progress {
 	all := [][MaxCalls]progress{calls}
-	for i, c := range x.Calls {
-		if !x.Fault.Stops(c.Region) {
+	for i, c := range sr.Calls {
+		if !sr.Fault.Stops(c.Region) {
 			continue
 		}
 		lost := slices.Clone(all)
@@ -111,10 +111,10 @@ func (x *search) clientResults(calls [MaxCalls]progress) [][MaxCalls]progress {
 
 // faultPath returns the path that ends with last, followed by the beginning of the fault. calls has the progress of
 // the calls at that point, and seen their responses at the clients.
-func (x *search) faultPath(last edge, calls, seen [MaxCalls]progress) []edge {
-	path := append(x.path(last), edge{startsFault: true})
-	for i := range x.Calls {
-		c := &x.Calls[i]
+func (sr *search) faultPath(last edge, calls, seen [MaxCalls]progress) []edge {
+	path := append(sr.path(last), edge{startsFault: true})
+	for i := range sr.Calls {
+		c := &sr.Calls[i]
 		switch {
 		case !calls[i].done():
 			path = append(path, unavailableCall(c))
@@ -142,19 +142,19 @@ func (e edge) withLostResponse() edge {
 // findHealed sets Healed in each outcome. The search has already taken every delivery and timer from each state of
 // rest, as the fault's end allows, so findHealed follows those steps back from each converged state. The fault may have
 // been short, so a stopped Region's timers may or may not be due when it returns.
-func (x *search) findHealed() {
-	if x.Fault == nil {
+func (sr *search) findHealed() {
+	if sr.Fault == nil {
 		return
 	}
 	converged := map[string][]regions{} // by result
-	for key, isQuiescent := range x.quiescent {
+	for key, isQuiescent := range sr.quiescent {
 		if isQuiescent {
-			result := KeysText(x.keys(&key.regions))
+			result := KeysText(sr.keys(&key.regions))
 			converged[result] = append(converged[result], key.regions)
 		}
 	}
 	for _, queue := range converged {
-		keys := x.keys(&queue[0])
+		keys := sr.keys(&queue[0])
 		visited := map[regions]bool{}
 		for ; len(queue) > 0; queue = queue[1:] {
 			at := queue[0]
@@ -162,19 +162,19 @@ func (x *search) findHealed() {
 				continue
 			}
 			visited[at] = true
-			queue = append(queue, x.sources[at]...)
-			if rest := x.stable[at]; rest != nil {
+			queue = append(queue, sr.sources[at]...)
+			if rest := sr.stable[at]; rest != nil {
 				rest.healed = append(rest.healed, keys)
 			}
 		}
 	}
 
-	for _, rest := range x.stable {
+	for _, rest := range sr.stable {
 		for _, o := range rest.outcomes {
 			o.Healed = append(o.Healed, rest.healed...)
 		}
 	}
-	for _, o := range x.outcomes {
+	for _, o := range sr.outcomes {
 		slices.SortFunc(o.Healed, func(a, b []Key) int { return strings.Compare(KeysText(a), KeysText(b)) })
 		o.Healed = slices.CompactFunc(o.Healed, slices.Equal)
 	}

@@ -232,17 +232,18 @@ func (r *region) propose(p *relay.Proposal) *transition {
 
 // responses converts the relay's response to m into messages. A key record that is piggybacked on
 // an acknowledgment becomes a message of its own.
-func (r *region) responses(m *message, a *relay.Response) (all []*message) {
-	if _, isProbe := m.request.Body.(relay.Probe); isProbe || a.Code != relay.OK {
+func (r *region) responses(m *message, resp *relay.Response) (all []*message) {
+	if _, isProbe := m.request.Body.(relay.Probe); isProbe || resp.Code != relay.OK {
 		return nil
 	}
-	if !m.isQuery() && a.Record != nil {
-		record := relay.Message{From: a.From, To: a.To, Life: a.Life, Ref: keyRef(), Body: a.Record}
+	if !m.isQuery() && resp.Record != nil {
+		record := relay.Message{From: resp.From, To: resp.To, Life: resp.Life, Ref: keyRef(), Body: resp.Record}
 		all = append(all, r.model.request(record))
-		a.Record = nil
+		resp.Record = nil
 	}
-	a.Incarnation, a.StatusVersion = family.Version{}, 0 // they affect only time limits, and would multiply messages
-	return append(all, r.model.message(m.request, a))
+	// These affect only time limits, and would multiply messages.
+	resp.Incarnation, resp.StatusVersion = family.Version{}, 0
+	return append(all, r.model.message(m.request, resp))
 }
 
 // isQuery reports whether m is a restored Region's query for a peer's key state, or the response to

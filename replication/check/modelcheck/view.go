@@ -52,11 +52,11 @@ var probes = []struct {
 }
 
 // views returns each Region's view during the fault. keys has what they report.
-func (x *search) views(at *regions, keys []Key) []View {
+func (sr *search) views(at *regions, keys []Key) []View {
 	var views []View
-	for i, r := range at[:len(x.Regions)] {
+	for i, r := range at[:len(sr.Regions)] {
 		v := View{Region: r.name(), Summary: "nothing"}
-		if !x.outage.down[i] && r.key.Live() {
+		if !sr.outage.down[i] && r.key.Live() {
 			v.Primary = r.key.ReportedPrimary()
 			for _, m := range r.key.Shared.Members {
 				if !m.Gone && m.Region != v.Primary {
@@ -64,9 +64,9 @@ func (x *search) views(at *regions, keys []Key) []View {
 				}
 			}
 			v.Rotating = r.key.Shared.RotatingOnDemand()
-			v.Details = x.details(&v, keys)
-			x.probeUses(&v, at, r)
-			x.probe(&v, at, r)
+			v.Details = sr.details(&v, keys)
+			sr.probeUses(&v, at, r)
+			sr.probe(&v, at, r)
 			v.Summary = v.summarize(uses[r.key.Shared.Usage])
 		}
 		views = append(views, v)
@@ -75,7 +75,7 @@ func (x *search) views(at *regions, keys []Key) []View {
 }
 
 // details returns [View.Details].
-func (x *search) details(v *View, keys []Key) (details []string) {
+func (sr *search) details(v *View, keys []Key) (details []string) {
 	var primaries []string
 	for _, k := range keys {
 		if k.Role == "PRIMARY" {
@@ -93,7 +93,7 @@ func (x *search) details(v *View, keys []Key) (details []string) {
 	for i, k := range keys {
 		exists := k.State != Missing
 		if k.State == Silent { // a client knows only what that Region had before
-			exists = x.initial.regions[i].key.Live()
+			exists = sr.initial.regions[i].key.Live()
 		}
 		isListed := k.Region == v.Primary || slices.Contains(v.Replicas, k.Region)
 		switch {
@@ -107,10 +107,10 @@ func (x *search) details(v *View, keys []Key) (details []string) {
 }
 
 // probeUses adds to v whether Region r accepts each cryptographic operation.
-func (x *search) probeUses(v *View, at *regions, r *region) {
+func (sr *search) probeUses(v *View, at *regions, r *region) {
 	for _, operation := range uses[r.key.Shared.Usage] {
 		c := Call{Region: r.name(), Operation: operation}
-		if r.key.Allows(operation) == nil && x.authorize(at, c) == nil {
+		if r.key.Allows(operation) == nil && sr.authorize(at, c) == nil {
 			v.Accepts = append(v.Accepts, operation)
 		} else {
 			v.Rejects = append(v.Rejects, operation)
@@ -126,7 +126,7 @@ func (x *search) probeUses(v *View, at *regions, r *region) {
 }
 
 // probe is like probeUses for the operations that change the key.
-func (x *search) probe(v *View, at *regions, r *region) {
+func (sr *search) probe(v *View, at *regions, r *region) {
 	for _, p := range probes {
 		c := Call{Region: r.name(), Operation: p.operation}
 		var t *transition
@@ -135,13 +135,13 @@ func (x *search) probe(v *View, at *regions, r *region) {
 			c.Target = r.name() + "0" // a Region of the same partition that never has the key
 			t = r.call(c)
 		case Update:
-			c, t = x.bestMove(at, r)
+			c, t = sr.bestMove(at, r)
 		default:
 			t = r.call(c)
 		}
 
 		switch {
-		case t == nil || x.authorize(at, c) != nil:
+		case t == nil || sr.authorize(at, c) != nil:
 			v.Rejects = append(v.Rejects, p.operation)
 		case t.to != nil:
 			v.Accepts = append(v.Accepts, p.operation)
@@ -151,7 +151,7 @@ func (x *search) probe(v *View, at *regions, r *region) {
 		default:
 			v.Rejects = append(v.Rejects, p.operation)
 			if c.Operation == Replicate { // the rejection does not depend on the target, which must exist
-				c.Target = x.Regions[(r.index+1)%len(x.Regions)]
+				c.Target = sr.Regions[(r.index+1)%len(sr.Regions)]
 			}
 			v.checks = append(v.checks, requestLine(c), "expect error "+t.response.Code)
 		}
@@ -160,16 +160,16 @@ func (x *search) probe(v *View, at *regions, r *region) {
 
 // bestMove returns the UpdatePrimaryRegion in r that has an effect, or else one that succeeds, or else one that fails.
 // The transition is nil if there is no Region to move to.
-func (x *search) bestMove(at *regions, r *region) (best Call, result *transition) {
-	for _, target := range x.Regions {
+func (sr *search) bestMove(at *regions, r *region) (best Call, result *transition) {
+	for _, target := range sr.Regions {
 		if target == r.name() && family.IsPrimary(target, r.key) {
 			continue
 		}
 		c := Call{Region: r.name(), Operation: Update, Target: target}
-		if x.authorize(at, c) != nil {
+		if sr.authorize(at, c) != nil {
 			continue
 		}
-		t := x.atomicCall(at, &c, x.outage).transition
+		t := sr.atomicCall(at, &c, sr.outage).transition
 		if t.to != nil {
 			return c, t
 		}

@@ -70,18 +70,18 @@ func (c *Checker) checkObligations() {
 	}
 }
 
-// checkConverged checks that a live copy of the key has caught up with the primary's state p.
-func (c *Checker) checkConverged(m *member, p *family.MemberState) {
+// checkConverged checks that a live copy of the key has caught up with the primary's state s.
+func (c *Checker) checkConverged(m *member, s *family.MemberState) {
 	l := &m.local
-	lacksMaterial := len(l.Held) != len(p.Shared.Materials) && !l.Shared.External()
+	lacksMaterial := len(l.Held) != len(s.Shared.Materials) && !l.Shared.External()
 	unfinished := !l.Complete || l.State == family.Creating
 	switch {
 	case l.Suspended:
 		c.fail(NothingStuck, m, "the key is still suspended, waiting for Regions %v", l.Awaits)
-	case l.Shared.Version != p.Shared.Version || lacksMaterial:
+	case l.Shared.Version != s.Shared.Version || lacksMaterial:
 		c.fail(SharedPropertiesConverge, m, "has key record %v and %d materials, but the primary has %v and %d",
-			l.Shared.Version, len(l.Held), p.Shared.Version, len(p.Shared.Materials))
-	case l.Updating || (unfinished && !c.allMaterialLost(p)):
+			l.Shared.Version, len(l.Held), s.Shared.Version, len(s.Shared.Materials))
+	case l.Updating || (unfinished && !c.allMaterialLost(s)):
 		c.fail(NothingStuck, m, "the key is stuck: state %v, updating %v, complete %v", l.State, l.Updating, l.Complete)
 	}
 	for _, id := range c.used {
@@ -93,7 +93,7 @@ func (c *Checker) checkConverged(m *member, p *family.MemberState) {
 
 // allMaterialLost reports whether the key has no current material and no Region holds any to
 // recover.
-func (c *Checker) allMaterialLost(p *family.MemberState) bool {
+func (c *Checker) allMaterialLost(s *family.MemberState) bool {
 	canSupply := func(m *member) bool { return m.local.Shared.External() || len(m.local.Held) > 0 }
-	return p.Shared.Current.IsZero() && !slices.ContainsFunc(c.members, canSupply)
+	return s.Shared.Current.IsZero() && !slices.ContainsFunc(c.members, canSupply)
 }

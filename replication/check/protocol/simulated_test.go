@@ -36,35 +36,35 @@ func newLogs(peers ...string) *logs {
 	return &logs{regions: map[string][][]byte{}, kept: map[string]int{}, lives: map[string]uint64{}, peers: peers, changed: func() {}}
 }
 
-func (g *logs) add(region string, at int64, operation string, events ...keyengine.Event) {
-	g.now = at
+func (l *logs) add(region string, at int64, operation string, events ...keyengine.Event) {
+	l.now = at
 	record := eventlog.Record{Version: eventlog.RecordVersion, Term: 1, At: at, Commands: []eventlog.Command{
-		{RequestID: fmt.Sprintf("%s-%d", region, len(g.regions[region])), Operation: operation, Events: len(events)},
+		{RequestID: fmt.Sprintf("%s-%d", region, len(l.regions[region])), Operation: operation, Events: len(events)},
 	}}
 	for _, e := range events {
 		record.Events = append(record.Events, codec.Encode(e))
 	}
-	g.regions[region] = append(g.regions[region], canonical.Marshal(record))
-	g.changed()
+	l.regions[region] = append(l.regions[region], canonical.Marshal(record))
+	l.changed()
 }
 
 // Decided implements sim.Watcher.
-func (g *logs) Decided(region string, at int64, keyID string, c family.Command, events []family.Event) {
+func (l *logs) Decided(region string, at int64, keyID string, c family.Command, events []family.Event) {
 	var all []keyengine.Event
 	for _, e := range events {
 		all = append(all, keyengine.FamilyEvent{Ref: keyengine.Ref{Account: account, KeyID: "mrk-0000000000000000000000000000000" + keyID}, Event: e})
 	}
-	g.add(region, at, reflect.TypeOf(c).Name(), all...)
+	l.add(region, at, reflect.TypeOf(c).Name(), all...)
 }
 
 // BackedUp implements sim.Watcher.
-func (g *logs) BackedUp(region string) { g.kept[region] = len(g.regions[region]) }
+func (l *logs) BackedUp(region string) { l.kept[region] = len(l.regions[region]) }
 
 // Restored implements sim.Watcher.
-func (g *logs) Restored(region string, life uint64) {
-	g.regions[region] = slices.Clip(g.regions[region][:g.kept[region]])
-	g.lives[region] = life
-	g.add(region, g.now, keyengine.BeginLife{}.Operation(), keyengine.LifeBegun{Life: life, Peers: g.peers})
+func (l *logs) Restored(region string, life uint64) {
+	l.regions[region] = slices.Clip(l.regions[region][:l.kept[region]])
+	l.lives[region] = life
+	l.add(region, l.now, keyengine.BeginLife{}.Operation(), keyengine.LifeBegun{Life: life, Peers: l.peers})
 }
 
 // A reader feeds event logs to an Auditor incrementally.
@@ -75,8 +75,8 @@ type reader struct {
 	lives map[string]uint64
 }
 
-func (g *logs) reader(t *testing.T) *reader {
-	return &reader{protocol.New(), t, g, maps.Clone(g.lives)}
+func (l *logs) reader(t *testing.T) *reader {
+	return &reader{protocol.New(), t, l, maps.Clone(l.lives)}
 }
 
 // read feeds the Regions' new log records to the Auditor, starting over if a Region was restored.
@@ -99,11 +99,11 @@ func (r *reader) read(regions ...string) {
 
 // audit checks all logs with a new Auditor. It makes two passes so that no decision is left waiting
 // for another Region's log.
-func (g *logs) audit(t *testing.T) protocol.Report {
+func (l *logs) audit(t *testing.T) protocol.Report {
 	t.Helper()
-	r := g.reader(t)
-	r.read(g.peers...)
-	r.read(g.peers...)
+	r := l.reader(t)
+	r.read(l.peers...)
+	r.read(l.peers...)
 	return r.Report()
 }
 

@@ -30,69 +30,69 @@ func newFixture(t *testing.T) *fixture {
 }
 
 // do runs a protocol command in a Region and logs the resulting events.
-func (s *fixture) do(region string, c family.Command) {
-	s.t.Helper()
-	l := s.locals[region]
-	events, err := family.Decide(family.Env{Region: region, Now: s.now, HandoffTimeout: day}, l, c)
+func (f *fixture) do(region string, c family.Command) {
+	f.t.Helper()
+	l := f.locals[region]
+	events, err := family.Decide(family.Env{Region: region, Now: f.now, HandoffTimeout: day}, l, c)
 	if err != nil {
-		s.t.Fatalf("%s, %T: %v", region, c, err)
+		f.t.Fatalf("%s, %T: %v", region, c, err)
 	}
-	s.inject(region, reflect.TypeOf(c).Name(), events...)
+	f.inject(region, reflect.TypeOf(c).Name(), events...)
 }
 
 // inject applies events to a Region's state and appends them to its log, bypassing family.Decide.
-func (s *fixture) inject(region, operation string, events ...family.Event) {
+func (f *fixture) inject(region, operation string, events ...family.Event) {
 	var all []keyengine.Event
 	for _, e := range events {
 		all = append(all, keyengine.FamilyEvent{Ref: ref, Event: e})
-		family.Evolve(region, s.locals[region], e)
+		family.Evolve(region, f.locals[region], e)
 	}
 	if len(all) > 0 {
-		s.checker.Decided(region, operation, events)
-		s.add(region, s.now, operation, all...)
+		f.checker.Decided(region, operation, events)
+		f.add(region, f.now, operation, all...)
 	}
 }
 
 var ref = keyengine.Ref{Account: account, KeyID: "mrk-00000000000000000000000000000000"}
 
 // sync exchanges replication messages between A and B until they converge.
-func (s *fixture) sync() {
+func (f *fixture) sync() {
 	for range 6 {
-		s.send("A", "B")
-		s.send("B", "A")
+		f.send("A", "B")
+		f.send("B", "A")
 	}
 }
 
 // send delivers one Region's key record and status to another Region.
-func (s *fixture) send(from, to string) {
-	l := s.locals[from]
+func (f *fixture) send(from, to string) {
+	l := f.locals[from]
 	if l.Shared.Writer == from {
-		s.do(to, family.ReceiveRecord{Record: l.Shared, Materials: l.Held})
+		f.do(to, family.ReceiveRecord{Record: l.Shared, Materials: l.Held})
 	}
-	s.do(to, family.FinishCreate{})
+	f.do(to, family.FinishCreate{})
 	if family.SendsStatusTo(from, l) == to {
-		s.do(to, family.ReceiveStatus{Status: family.StatusOf(from, l)})
+		f.do(to, family.ReceiveStatus{Status: family.StatusOf(from, l)})
 	}
 }
 
 func material(n byte) family.MaterialID { return family.MaterialID{n} }
 
 // createReplicated creates a key in Region A with an enabled replica in Region B.
-func (s *fixture) createReplicated() {
-	s.do("A", family.Create{
+func (f *fixture) createReplicated() {
+	f.do("A", family.Create{
 		Record:   family.Record{Partition: "aws", Account: account, KeyID: ref.KeyID, Multi: true, Spec: "SYMMETRIC_DEFAULT", Usage: "ENCRYPT_DECRYPT", Origin: "AWS_KMS"},
 		Material: material(1),
 	})
-	s.do("A", family.Replicate{To: "B"})
-	s.sync()
-	if s.locals["B"].State != family.Enabled {
-		s.t.Fatalf("the replica is %v", s.locals["B"].State)
+	f.do("A", family.Replicate{To: "B"})
+	f.sync()
+	if f.locals["B"].State != family.Enabled {
+		f.t.Fatalf("the replica is %v", f.locals["B"].State)
 	}
 }
 
 // next returns the next version of Region A's key record, modified by change if that is non-nil.
-func (s *fixture) next(change func(*family.Record)) family.Record {
-	r := s.locals["A"].Shared
+func (f *fixture) next(change func(*family.Record)) family.Record {
+	r := f.locals["A"].Shared
 	r.Version.Seq++
 	r.Writer = "A"
 	r.Members, r.Materials = slices.Clone(r.Members), slices.Clone(r.Materials)
@@ -228,117 +228,117 @@ func TestInjectedViolations(t *testing.T) {
 		want   protocol.Invariant
 		inject func(s *fixture)
 	}{
-		{"another record of the same version", protocol.SingleWriter, func(s *fixture) {
-			r := s.locals["A"].Shared
+		{"another record of the same version", protocol.SingleWriter, func(f *fixture) {
+			r := f.locals["A"].Shared
 			r.Rotation.Enabled = true
-			s.locals["B"].Shared.Version.Seq-- // pretend that B has not received this version
-			s.inject("B", "ReceiveRecord", family.RecordAccepted{Record: r})
+			f.locals["B"].Shared.Version.Seq-- // pretend that B has not received this version
+			f.inject("B", "ReceiveRecord", family.RecordAccepted{Record: r})
 		}},
-		{"a version written twice", protocol.SingleWriter, func(s *fixture) {
-			r := s.next(nil)
-			s.inject("A", "EnableKeyRotation", family.RotationSet{Record: r})
-			s.inject("A", "EnableKeyRotation", family.RotationSet{Record: r})
+		{"a version written twice", protocol.SingleWriter, func(f *fixture) {
+			r := f.next(nil)
+			f.inject("A", "EnableKeyRotation", family.RotationSet{Record: r})
+			f.inject("A", "EnableKeyRotation", family.RotationSet{Record: r})
 		}},
-		{"a write in another Region's name", protocol.SingleWriter, func(s *fixture) {
-			s.inject("A", "EnableKeyRotation", family.RotationSet{Record: s.next(func(r *family.Record) { r.Writer = "B" })})
+		{"a write in another Region's name", protocol.SingleWriter, func(f *fixture) {
+			f.inject("A", "EnableKeyRotation", family.RotationSet{Record: f.next(func(r *family.Record) { r.Writer = "B" })})
 		}},
-		{"a write by a replica", protocol.AtMostOnePrimary, func(s *fixture) {
-			s.inject("B", "EnableKeyRotation", family.RotationSet{Record: s.next(func(r *family.Record) { r.Writer = "B" })})
+		{"a write by a replica", protocol.AtMostOnePrimary, func(f *fixture) {
+			f.inject("B", "EnableKeyRotation", family.RotationSet{Record: f.next(func(r *family.Record) { r.Writer = "B" })})
 		}},
-		{"two primaries in an epoch", protocol.AtMostOnePrimaryPerEpoch, func(s *fixture) {
-			s.inject("A", "EnableKeyRotation", family.RotationSet{Record: s.next(func(r *family.Record) { r.Primary = "B" })})
+		{"two primaries in an epoch", protocol.AtMostOnePrimaryPerEpoch, func(f *fixture) {
+			f.inject("A", "EnableKeyRotation", family.RotationSet{Record: f.next(func(r *family.Record) { r.Primary = "B" })})
 		}},
-		{"a record that its writer never wrote", protocol.RecordHasWriter, func(s *fixture) {
-			s.inject("B", "ReceiveRecord", family.RecordAccepted{Record: s.next(nil)})
+		{"a record that its writer never wrote", protocol.RecordHasWriter, func(f *fixture) {
+			f.inject("B", "ReceiveRecord", family.RecordAccepted{Record: f.next(nil)})
 		}},
-		{"an older record", protocol.VersionMonotone, func(s *fixture) {
-			r := s.locals["B"].Shared
-			s.do("A", family.SetRotation{Rotation: family.Rotation{Enabled: true, PeriodDays: 90}})
-			s.sync()
-			s.inject("B", "ReceiveRecord", family.RecordAccepted{Record: r})
+		{"an older record", protocol.VersionMonotone, func(f *fixture) {
+			r := f.locals["B"].Shared
+			f.do("A", family.SetRotation{Rotation: family.Rotation{Enabled: true, PeriodDays: 90}})
+			f.sync()
+			f.inject("B", "ReceiveRecord", family.RecordAccepted{Record: r})
 		}},
-		{"a smaller status number", protocol.VersionMonotone, func(s *fixture) {
-			s.inject("B", "ReceiveRecord", family.StatusAdvanced{SV: s.locals["B"].SV - 1})
+		{"a smaller status number", protocol.VersionMonotone, func(f *fixture) {
+			f.inject("B", "ReceiveRecord", family.StatusAdvanced{SV: f.locals["B"].SV - 1})
 		}},
-		{"an impossible record", protocol.RecordIsValid, func(s *fixture) {
-			s.inject("A", "EnableKeyRotation", family.RotationSet{Record: s.next(func(r *family.Record) { r.Members = nil })})
+		{"an impossible record", protocol.RecordIsValid, func(f *fixture) {
+			f.inject("A", "EnableKeyRotation", family.RotationSet{Record: f.next(func(r *family.Record) { r.Members = nil })})
 		}},
-		{"a material that the replica did not report", protocol.MaterialBeforeUse, func(s *fixture) {
-			s.do("A", family.Rotate{Material: material(2), Type: family.OnDemand})
-			s.inject("A", "ReceiveStatus", family.RotationActivated{Record: s.next(activate)})
+		{"a material that the replica did not report", protocol.MaterialBeforeUse, func(f *fixture) {
+			f.do("A", family.Rotate{Material: material(2), Type: family.OnDemand})
+			f.inject("A", "ReceiveStatus", family.RotationActivated{Record: f.next(activate)})
 		}},
-		{"a material that the replica reported and never held", protocol.MaterialBeforeUse, func(s *fixture) {
-			s.do("A", family.Rotate{Material: material(2), Type: family.OnDemand})
-			status := family.StatusOf("B", s.locals["B"])
+		{"a material that the replica reported and never held", protocol.MaterialBeforeUse, func(f *fixture) {
+			f.do("A", family.Rotate{Material: material(2), Type: family.OnDemand})
+			status := family.StatusOf("B", f.locals["B"])
 			status.SV, status.Held = status.SV+1, []family.MaterialID{material(1), material(2)}
-			s.do("A", family.ReceiveStatus{Status: status})
+			f.do("A", family.ReceiveStatus{Status: status})
 		}},
-		{"a status that the member never had", protocol.StatusIsTrue, func(s *fixture) {
-			status := family.StatusOf("B", s.locals["B"])
+		{"a status that the member never had", protocol.StatusIsTrue, func(f *fixture) {
+			status := family.StatusOf("B", f.locals["B"])
 			status.SV, status.State = status.SV+1, family.Disabled
-			s.do("A", family.ReceiveStatus{Status: status})
+			f.do("A", family.ReceiveStatus{Status: status})
 		}},
-		{"two contents under one number", protocol.StatusIsNumbered, func(s *fixture) {
-			s.inject("B", "DisableKey", family.KeyDisabled{})
+		{"two contents under one number", protocol.StatusIsNumbered, func(f *fixture) {
+			f.inject("B", "DisableKey", family.KeyDisabled{})
 		}},
-		{"a live member marked as gone", protocol.GoneIsDead, func(s *fixture) {
-			s.inject("A", "ReceiveStatus", family.MemberGone{Region: "B", Record: s.next(func(r *family.Record) { r.Members[1].Gone = true })})
+		{"a live member marked as gone", protocol.GoneIsDead, func(f *fixture) {
+			f.inject("A", "ReceiveStatus", family.MemberGone{Region: "B", Record: f.next(func(r *family.Record) { r.Members[1].Gone = true })})
 		}},
-		{"a primary deleted before its replica", protocol.NoLostReplica, func(s *fixture) {
-			s.inject("A", "RunDue", family.KeyDeleted{})
+		{"a primary deleted before its replica", protocol.NoLostReplica, func(f *fixture) {
+			f.inject("A", "RunDue", family.KeyDeleted{})
 		}},
-		{"a deleted replica reappears", protocol.NoResurrection, func(s *fixture) {
-			inc := s.locals["B"].Inc
-			s.inject("B", "RunDue", family.KeyDeleted{})
-			s.inject("B", "ReceiveRecord", family.ReplicaCreated{Record: s.locals["A"].Shared, Inc: inc})
+		{"a deleted replica reappears", protocol.NoResurrection, func(f *fixture) {
+			inc := f.locals["B"].Inc
+			f.inject("B", "RunDue", family.KeyDeleted{})
+			f.inject("B", "ReceiveRecord", family.ReplicaCreated{Record: f.locals["A"].Shared, Inc: inc})
 		}},
-		{"an event while updating", protocol.UpdatingIsFrozen, func(s *fixture) {
-			s.do("A", family.UpdatePrimary{To: "B"})
-			s.inject("A", "ReplicateKey", family.ReplicaAdded{Region: "C", Record: s.next(nil)})
+		{"an event while updating", protocol.UpdatingIsFrozen, func(f *fixture) {
+			f.do("A", family.UpdatePrimary{To: "B"})
+			f.inject("A", "ReplicateKey", family.ReplicaAdded{Region: "C", Record: f.next(nil)})
 		}},
-		{"a state while updating", protocol.UpdatingIsFrozen, func(s *fixture) {
-			s.do("A", family.UpdatePrimary{To: "B"})
-			s.inject("A", "RunDue", family.ImportAwaited{})
+		{"a state while updating", protocol.UpdatingIsFrozen, func(f *fixture) {
+			f.do("A", family.UpdatePrimary{To: "B"})
+			f.inject("A", "RunDue", family.ImportAwaited{})
 		}},
-		{"enabled before its materials", protocol.EnabledIsComplete, func(s *fixture) {
-			s.do("B", family.ScheduleDeletion{WindowDays: 7})
-			s.now += 8 * day
-			s.do("B", family.Tick{})
-			s.do("A", family.ReceiveStatus{Status: family.StatusOf("B", s.locals["B"])})
-			s.do("A", family.Replicate{To: "B"})
-			s.do("B", family.ReceiveRecord{Record: s.locals["A"].Shared})
-			s.inject("B", "EnableKey", family.KeyEnabled{})
+		{"enabled before its materials", protocol.EnabledIsComplete, func(f *fixture) {
+			f.do("B", family.ScheduleDeletion{WindowDays: 7})
+			f.now += 8 * day
+			f.do("B", family.Tick{})
+			f.do("A", family.ReceiveStatus{Status: family.StatusOf("B", f.locals["B"])})
+			f.do("A", family.Replicate{To: "B"})
+			f.do("B", family.ReceiveRecord{Record: f.locals["A"].Shared})
+			f.inject("B", "EnableKey", family.KeyEnabled{})
 		}},
-		{"enabled without the current material", protocol.CryptoContinuity, func(s *fixture) {
-			s.inject("B", "DeleteImportedKeyMaterial", family.MaterialErased{Materials: []family.MaterialID{material(1)}})
+		{"enabled without the current material", protocol.CryptoContinuity, func(f *fixture) {
+			f.inject("B", "DeleteImportedKeyMaterial", family.MaterialErased{Materials: []family.MaterialID{material(1)}})
 		}},
-		{"a member without a material that was used", protocol.DecryptAnywhere, func(s *fixture) {
-			s.do("A", family.Rotate{Material: material(2), Type: family.OnDemand})
-			s.sync()
-			s.inject("B", "DeleteImportedKeyMaterial", family.MaterialErased{Materials: []family.MaterialID{material(1)}})
+		{"a member without a material that was used", protocol.DecryptAnywhere, func(f *fixture) {
+			f.do("A", family.Rotate{Material: material(2), Type: family.OnDemand})
+			f.sync()
+			f.inject("B", "DeleteImportedKeyMaterial", family.MaterialErased{Materials: []family.MaterialID{material(1)}})
 		}},
-		{"the last copy erased", protocol.NoSilentMaterialLoss, func(s *fixture) {
-			for _, region := range s.peers {
-				s.inject(region, "DeleteImportedKeyMaterial", family.MaterialErased{Materials: []family.MaterialID{material(1)}})
+		{"the last copy erased", protocol.NoSilentMaterialLoss, func(f *fixture) {
+			for _, region := range f.peers {
+				f.inject(region, "DeleteImportedKeyMaterial", family.MaterialErased{Materials: []family.MaterialID{material(1)}})
 			}
 		}},
-		{"a message that disables", protocol.IndependentStaysLocal, func(s *fixture) {
-			s.inject("B", "ReceiveRecord", family.KeyDisabled{}, family.StatusAdvanced{SV: s.locals["B"].SV + 1})
+		{"a message that disables", protocol.IndependentStaysLocal, func(f *fixture) {
+			f.inject("B", "ReceiveRecord", family.KeyDisabled{}, family.StatusAdvanced{SV: f.locals["B"].SV + 1})
 		}},
-		{"a new replica that arrives disabled", protocol.IndependentStaysLocal, func(s *fixture) {
-			s.do("A", family.Replicate{To: "C"})
-			r := s.locals["A"].Shared
-			s.inject("C", "ReceiveRecord", family.ReplicaCreated{Record: r, Inc: r.Version}, family.KeyDisabled{})
+		{"a new replica that arrives disabled", protocol.IndependentStaysLocal, func(f *fixture) {
+			f.do("A", family.Replicate{To: "C"})
+			r := f.locals["A"].Shared
+			f.inject("C", "ReceiveRecord", family.ReplicaCreated{Record: r, Inc: r.Version}, family.KeyDisabled{})
 		}},
-		{"a message that changes tags", protocol.IndependentStaysLocal, func(s *fixture) {
-			s.add("B", s.now, "ReceiveRecord", keyengine.TagsChanged{Account: account, KeyID: ref.KeyID})
+		{"a message that changes tags", protocol.IndependentStaysLocal, func(f *fixture) {
+			f.add("B", f.now, "ReceiveRecord", keyengine.TagsChanged{Account: account, KeyID: ref.KeyID})
 		}},
-		{"an alarm", protocol.NoBrokenPromise, func(s *fixture) {
-			s.inject("B", "ReceiveRecord", family.AlarmRaised{Reason: "test"})
+		{"an alarm", protocol.NoBrokenPromise, func(f *fixture) {
+			f.inject("B", "ReceiveRecord", family.AlarmRaised{Reason: "test"})
 		}},
-		{"time that goes back", protocol.TimeMonotone, func(s *fixture) {
-			s.now -= day
-			s.do("A", family.Disable{})
+		{"time that goes back", protocol.TimeMonotone, func(f *fixture) {
+			f.now -= day
+			f.do("A", family.Disable{})
 		}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -356,11 +356,11 @@ func TestInjectedViolations(t *testing.T) {
 func activate(r *family.Record) { r.Current, r.Pending = r.Pending, family.MaterialID{} }
 
 // expectViolation fails the test unless auditing the logs reports the given invariant.
-func (s *fixture) expectViolation(want protocol.Invariant) {
-	s.t.Helper()
-	r := s.audit(s.t)
+func (f *fixture) expectViolation(want protocol.Invariant) {
+	f.t.Helper()
+	r := f.audit(f.t)
 	if r.OK || !slices.ContainsFunc(r.Findings, func(f protocol.Finding) bool { return f.Invariant == want }) {
-		s.t.Errorf("%s was not found: %+v", want, r.Findings)
+		f.t.Errorf("%s was not found: %+v", want, r.Findings)
 	}
 }
 

@@ -29,29 +29,29 @@ func keyOf(ref keyengine.Ref) int { return int(ref.KeyID[0] - '0') }
 
 // elect gives Region r a new leader with a fresh replication state machine (relay). The old leader
 // may keep running on a stale copy of the state.
-func (w *simulation) elect(r int) {
-	g := &w.regions[r]
-	if old := g.leaders[currentLeader]; old != nil && w.staleLeaders && w.rng.IntN(2) == 0 {
+func (s *simulation) elect(r int) {
+	g := &s.regions[r]
+	if old := g.leaders[currentLeader]; old != nil && s.staleLeaders && s.rng.IntN(2) == 0 {
 		keys, seen := g.keys, g.seen
 		old.keys, old.seen = &keys, &seen
 		g.leaders[deposedLeader] = old
-		w.count("fault: a deposed leader runs on")
+		s.count("fault: a deposed leader runs on")
 	}
 	g.leaders[currentLeader] = nil
 	if !g.up {
 		return
 	}
-	l := &leader{w: w, r: r, keys: &g.keys, seen: &g.seen, life: g.life}
-	l.relay = relay.New(regionNames[r], regionNames[:], l, w.rng.Uint64())
+	l := &leader{w: s, r: r, keys: &g.keys, seen: &g.seen, life: g.life}
+	l.relay = relay.New(regionNames[r], regionNames[:], l, s.rng.Uint64())
 	l.changedKeys = relay.Unfinished(l.families)
-	g.leaders[currentLeader], l.wake = l, w.clock
+	g.leaders[currentLeader], l.wake = l, s.clock
 }
 
 // changed notifies Region r's leader, after a short delay, that key k changed.
-func (w *simulation) changed(r, k int) {
-	if l := w.regions[r].leaders[currentLeader]; l != nil {
+func (s *simulation) changed(r, k int) {
+	if l := s.regions[r].leaders[currentLeader]; l != nil {
 		l.changedKeys = append(l.changedKeys, keyRefs[k])
-		l.wake = min(l.wake, w.clock+w.logDelay())
+		l.wake = min(l.wake, s.clock+s.logDelay())
 	}
 }
 

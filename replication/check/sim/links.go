@@ -15,40 +15,40 @@ type linkChange struct {
 }
 
 // stepLinks applies the next queued link partition or heal, with probability 1/3.
-func (w *simulation) stepLinks() {
-	if len(w.linkChanges) == 0 || w.rng.IntN(3) > 0 {
+func (s *simulation) stepLinks() {
+	if len(s.linkChanges) == 0 || s.rng.IntN(3) > 0 {
 		return
 	}
-	c := w.linkChanges[0]
-	w.linkChanges = w.linkChanges[1:]
-	w.partitioned[c.from][c.to] = c.partitioned
-	w.tracef("link %s to %s cut: %v", regionNames[c.from], regionNames[c.to], c.partitioned)
+	c := s.linkChanges[0]
+	s.linkChanges = s.linkChanges[1:]
+	s.partitioned[c.from][c.to] = c.partitioned
+	s.tracef("link %s to %s cut: %v", regionNames[c.from], regionNames[c.to], c.partitioned)
 }
 
 // injectRareFault wipes, snapshots or rolls back the message broker, or starts a sequence of link
 // faults.
-func (w *simulation) injectRareFault() {
-	switch w.rng.IntN(5) {
+func (s *simulation) injectRareFault() {
+	switch s.rng.IntN(5) {
 	case 0:
-		w.packets.removeIf(inBroker)
-		w.count("fault: broker wiped")
-		w.tracef("the broker loses all messages")
+		s.packets.removeIf(inBroker)
+		s.count("fault: broker wiped")
+		s.tracef("the broker loses all messages")
 	case 1:
-		w.partitionInSteps(w.rng.IntN(regionCount))
+		s.partitionInSteps(s.rng.IntN(regionCount))
 	case 2:
-		w.flap(w.rng.IntN(regionCount), w.rng.IntN(regionCount))
+		s.flap(s.rng.IntN(regionCount), s.rng.IntN(regionCount))
 	case 3:
-		w.brokerSnapshot = append(w.brokerSnapshot[:0], w.packets...)
-		w.brokerSnapshot = slices.DeleteFunc(w.brokerSnapshot, func(p packet) bool { return !inBroker(p) })
+		s.brokerSnapshot = append(s.brokerSnapshot[:0], s.packets...)
+		s.brokerSnapshot = slices.DeleteFunc(s.brokerSnapshot, func(p packet) bool { return !inBroker(p) })
 	default:
-		w.rollBack()
+		s.rollBack()
 	}
 }
 
 // partitionInSteps queues partitions of each direction of Region r's links in random order, followed by
 // heals in a different order.
-func (w *simulation) partitionInSteps(r int) {
-	w.count("fault: swizzled links")
+func (s *simulation) partitionInSteps(r int) {
+	s.count("fault: swizzled links")
 	var ways []linkChange
 	for q := range regionCount {
 		if q != r {
@@ -56,32 +56,32 @@ func (w *simulation) partitionInSteps(r int) {
 		}
 	}
 	for _, partitioned := range []bool{true, false} {
-		w.rng.Shuffle(len(ways), func(i, j int) { ways[i], ways[j] = ways[j], ways[i] })
+		s.rng.Shuffle(len(ways), func(i, j int) { ways[i], ways[j] = ways[j], ways[i] })
 		for _, c := range ways {
 			c.partitioned = partitioned
-			w.linkChanges = append(w.linkChanges, c)
+			s.linkChanges = append(s.linkChanges, c)
 		}
 	}
 }
 
 // flap queues alternating partitions and heals for one direction of a link.
-func (w *simulation) flap(from, to int) {
-	w.count("fault: flapping link")
+func (s *simulation) flap(from, to int) {
+	s.count("fault: flapping link")
 	for i := range 8 {
-		w.linkChanges = append(w.linkChanges, linkChange{from, to, i%2 == 0})
+		s.linkChanges = append(s.linkChanges, linkChange{from, to, i%2 == 0})
 	}
 }
 
 // rollBack restores the message broker from an older snapshot, which redelivers old messages and
 // loses newer ones.
-func (w *simulation) rollBack() {
-	if len(w.brokerSnapshot) == 0 {
+func (s *simulation) rollBack() {
+	if len(s.brokerSnapshot) == 0 {
 		return
 	}
-	w.packets.removeIf(inBroker)
-	for _, p := range w.brokerSnapshot {
-		w.packets.push(p)
+	s.packets.removeIf(inBroker)
+	for _, p := range s.brokerSnapshot {
+		s.packets.push(p)
 	}
-	w.count("fault: broker rolled back")
-	w.tracef("the broker rolls back to a snapshot of %d messages", len(w.brokerSnapshot))
+	s.count("fault: broker rolled back")
+	s.tracef("the broker rolls back to a snapshot of %d messages", len(s.brokerSnapshot))
 }

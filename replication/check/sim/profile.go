@@ -28,21 +28,21 @@ type faultProfile struct {
 // randomProfile picks the fault profile for a seed. Half of the profiles combine all faults. The
 // rest lose messages only in isolated incidents, so that retries cannot mask an update that the
 // relay failed to send.
-func (w *simulation) randomProfile() (c faultProfile) {
-	c.restores = w.rng.IntN(4) == 0 && !w.options.Hostile
-	c.failovers = w.rng.IntN(3) == 0 && !w.options.Hostile
+func (s *simulation) randomProfile() (c faultProfile) {
+	c.restores = s.rng.IntN(4) == 0 && !s.options.Hostile
+	c.failovers = s.rng.IntN(3) == 0 && !s.options.Hostile
 	c.latency = 20 * time.Millisecond
-	switch x := w.rng.IntN(8); {
+	switch x := s.rng.IntN(8); {
 	case x < 4:
-		c.drop = w.rng.Float64() * 0.5
-		c.duplicate = w.rng.Float64() * 0.4
-		c.stripMaterial = w.rng.Float64() * 0.4
-		c.unknownOutcome = w.rng.Float64() * 0.05
+		c.drop = s.rng.Float64() * 0.5
+		c.duplicate = s.rng.Float64() * 0.4
+		c.stripMaterial = s.rng.Float64() * 0.4
+		c.unknownOutcome = s.rng.Float64() * 0.05
 		c.stragglers = true
-		c.staleLeaders = w.rng.IntN(2) == 0
+		c.staleLeaders = s.rng.IntN(2) == 0
 		c.latency = 150 * time.Millisecond
-		if w.rng.IntN(8) == 0 {
-			c.lag = 1 + w.rng.Int64N(4)
+		if s.rng.IntN(8) == 0 {
+			c.lag = 1 + s.rng.Int64N(4)
 		}
 	case x < 7:
 		c.reliable, c.rounds = true, 5
@@ -65,43 +65,43 @@ const (
 // runReliable simulates a network that loses messages only in isolated incidents, such as a partition or
 // an outage. Each round may start an incident, makes a few changes to keys, and heals the incident. It
 // then checks that the Regions converge quickly and with about one message per committed event.
-func (w *simulation) runReliable() {
-	w.runFor(4 * w.latency)            // let the relays establish their links
+func (s *simulation) runReliable() {
+	s.runFor(4 * s.latency)            // let the relays establish their links
 	var recoveryDeadline time.Duration // when the Regions must have recovered from the latest incident
-	for range w.rounds {
-		sentBefore, eventsBefore := w.messagesSent, w.eventCount
-		w.tick()                // advance the clock of key rotations and deletions
+	for range s.rounds {
+		sentBefore, eventsBefore := s.messagesSent, s.eventCount
+		s.tick()                // advance the clock of key rotations and deletions
 		var grace time.Duration // time allowed for recovery after healing; 0 if this round has no incident
-		unlimitedBandwidth := w.sendInterval == 0
-		if unlimitedBandwidth && w.rng.IntN(4) == 0 {
-			grace = w.incident()
+		unlimitedBandwidth := s.sendInterval == 0
+		if unlimitedBandwidth && s.rng.IntN(4) == 0 {
+			grace = s.incident()
 		}
-		for range 1 + w.rng.IntN(4) {
-			w.change()
-			w.runFor(time.Duration(w.rng.Int64N(int64(4 * w.latency))))
+		for range 1 + s.rng.IntN(4) {
+			s.change()
+			s.runFor(time.Duration(s.rng.Int64N(int64(4 * s.latency))))
 		}
 		if grace > 0 {
-			w.runFor(time.Duration(w.rng.Int64N(int64(maxIncident))))
-			w.heal()
-			recoveryDeadline = w.clock + grace
+			s.runFor(time.Duration(s.rng.Int64N(int64(maxIncident))))
+			s.heal()
+			recoveryDeadline = s.clock + grace
 		}
-		timeout := maxHops * w.latency  // the limit without faults
+		timeout := maxHops * s.latency  // the limit without faults
 		extra := extraMessages          // allowed beyond one message per event
-		if recoveryDeadline > w.clock { // still recovering, so allow for retries
-			timeout = max(timeout, recoveryDeadline-w.clock)
+		if recoveryDeadline > s.clock { // still recovering, so allow for retries
+			timeout = max(timeout, recoveryDeadline-s.clock)
 			extra = 5 * extraMessages
 		}
-		mayForcePromote := w.options.Hostile || w.failovers
+		mayForcePromote := s.options.Hostile || s.failovers
 		if mayForcePromote { // a force-promoted replica may need an anti-entropy round
 			timeout += time.Minute
 		}
-		if !w.awaitConvergence(timeout) {
+		if !s.awaitConvergence(timeout) {
 			return
 		}
-		sent := w.messagesSent - sentBefore
-		events := w.eventCount - eventsBefore
+		sent := s.messagesSent - sentBefore
+		events := s.eventCount - eventsBefore
 		if sent > events+extra {
-			w.fail(protocol.FewMessages, "too many messages: %d for %d events", sent, events)
+			s.fail(protocol.FewMessages, "too many messages: %d for %d events", sent, events)
 			return
 		}
 	}
@@ -109,29 +109,29 @@ func (w *simulation) runReliable() {
 
 // awaitConvergence advances time until all Regions have converged and no relay has pending updates.
 // On timeout it fails the run and returns false.
-func (w *simulation) awaitConvergence(timeout time.Duration) bool {
-	for end := w.clock + timeout; w.failure == nil; w.runFor(w.latency) {
-		if w.livenessViolations() == 0 && w.pendingLink() == "" {
+func (s *simulation) awaitConvergence(timeout time.Duration) bool {
+	for end := s.clock + timeout; s.failure == nil; s.runFor(s.latency) {
+		if s.livenessViolations() == 0 && s.pendingLink() == "" {
 			return true
 		}
-		if w.clock <= end {
+		if s.clock <= end {
 			continue
 		}
-		for k := range w.checkers {
-			for _, f := range w.checkers[k].LivenessViolations() {
-				w.fail(protocol.SettlesSoon, "after %v, key %d: %s: %s %s", timeout, k, f.Invariant, f.Region, f.Text)
+		for k := range s.checkers {
+			for _, f := range s.checkers[k].LivenessViolations() {
+				s.fail(protocol.SettlesSoon, "after %v, key %d: %s: %s %s", timeout, k, f.Invariant, f.Region, f.Text)
 			}
 		}
-		w.fail(protocol.SettlesSoon, "not converged after %v: %s", timeout, w.pendingLink())
+		s.fail(protocol.SettlesSoon, "not converged after %v: %s", timeout, s.pendingLink())
 	}
 	return false
 }
 
 // pendingLink describes a link with unsent or unacknowledged updates, or returns "" if there is
 // none.
-func (w *simulation) pendingLink() string {
-	for r := range w.regions {
-		for _, lag := range w.regions[r].leaders[currentLeader].relay.Lag() {
+func (s *simulation) pendingLink() string {
+	for r := range s.regions {
+		for _, lag := range s.regions[r].leaders[currentLeader].relay.Lag() {
 			if lag.PendingKeys > 0 {
 				return lag.From + " has pending updates for " + lag.To
 			}
@@ -142,24 +142,24 @@ func (w *simulation) pendingLink() string {
 
 // incident injects one isolated fault, which lasts until the next heal. It returns the time allowed
 // for convergence after healing, or 0 if it injected nothing.
-func (w *simulation) incident() time.Duration {
-	r := w.rng.IntN(regionCount)
-	q := (r + 1 + w.rng.IntN(regionCount-1)) % regionCount
-	switch x := w.rng.IntN(7); {
+func (s *simulation) incident() time.Duration {
+	r := s.rng.IntN(regionCount)
+	q := (r + 1 + s.rng.IntN(regionCount-1)) % regionCount
+	switch x := s.rng.IntN(7); {
 	case x == 0:
-		w.elect(r)
+		s.elect(r)
 	case x == 1:
-		w.outage(r)
+		s.outage(r)
 	case x == 2:
-		w.busyLeader = w.regions[r].leaders[currentLeader]
-		w.count("fault: a Region cannot decide")
+		s.busyLeader = s.regions[r].leaders[currentLeader]
+		s.count("fault: a Region cannot decide")
 		return backoffTimeout
 	case x < 5:
-		w.partitioned[r][q] = true
-	case x == 5 && w.failovers:
-		w.failOver(r)
-	case w.restores:
-		w.restoreOrBackUp(r)
+		s.partitioned[r][q] = true
+	case x == 5 && s.failovers:
+		s.failOver(r)
+	case s.restores:
+		s.restoreOrBackUp(r)
 	default:
 		return 0
 	}
@@ -167,11 +167,11 @@ func (w *simulation) incident() time.Duration {
 }
 
 // change issues random client commands until one produces events, giving up after 20 attempts.
-func (w *simulation) change() {
+func (s *simulation) change() {
 	for range 20 {
-		events := w.eventCount
-		w.command(w.rng.IntN(regionCount))
-		if w.eventCount > events {
+		events := s.eventCount
+		s.command(s.rng.IntN(regionCount))
+		if s.eventCount > events {
 			return
 		}
 	}

@@ -6,7 +6,9 @@ import "slices"
 // allocate for every packet.
 type queue []packet
 
-func (p *packet) before(q *packet) bool { return p.at < q.at || (p.at == q.at && p.number < q.number) }
+func (p *packet) before(other *packet) bool {
+	return p.at < other.at || (p.at == other.at && p.number < other.number)
+}
 
 func (q *queue) push(p packet) {
 	h := append(*q, packet{})

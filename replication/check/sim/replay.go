@@ -12,14 +12,14 @@ import (
 
 // decide calls family.Decide. For sampled seeds, it also checks that Decide does not modify its
 // input state.
-func (w *simulation) decide(r int, l *family.MemberState, c family.Command) ([]family.Event, error) {
-	if !w.sampled() {
-		return family.Decide(w.env(r), l, c)
+func (s *simulation) decide(r int, m *family.MemberState, c family.Command) ([]family.Event, error) {
+	if !s.sampled() {
+		return family.Decide(s.env(r), m, c)
 	}
-	before := canonical.Marshal(*l)
-	events, err := family.Decide(w.env(r), l, c)
-	if !bytes.Equal(before, canonical.Marshal(*l)) {
-		w.fail(protocol.DecideIsPure, "deciding %T in %s modified the input state", c, regionNames[r])
+	before := canonical.Marshal(*m)
+	events, err := family.Decide(s.env(r), m, c)
+	if !bytes.Equal(before, canonical.Marshal(*m)) {
+		s.fail(protocol.DecideIsPure, "deciding %T in %s modified the input state", c, regionNames[r])
 	}
 	return events, err
 }
@@ -27,21 +27,21 @@ func (w *simulation) decide(r int, l *family.MemberState, c family.Command) ([]f
 // check passes a command's events to key k's invariant checker. For sampled seeds, it first
 // round-trips the events through their stored encoding and verifies that replaying them yields the
 // same state.
-func (w *simulation) check(r, k int, c family.Command, events []family.Event) {
-	j, name := &w.checkers[k], regionNames[r]
-	if w.sampled() {
+func (s *simulation) check(r, k int, c family.Command, events []family.Event) {
+	j, name := &s.checkers[k], regionNames[r]
+	if s.sampled() {
 		events = slices.Clone(events)
 		for i, e := range events {
 			fresh := reflect.New(reflect.TypeOf(e))
 			if err := canonical.Unmarshal(canonical.Marshal(e), fresh.Interface()); err != nil {
-				w.fail(protocol.EvolveIsReplay, "cannot decode event %s of %s: %v", family.EventName(e), name, err)
+				s.fail(protocol.EvolveIsReplay, "cannot decode event %s of %s: %v", family.EventName(e), name, err)
 				return
 			}
 			events[i] = fresh.Elem().Interface().(family.Event)
 		}
 	}
-	w.failOnFindings(k, j.Decided(name, reflect.TypeOf(c).Name(), events))
-	if w.sampled() && !bytes.Equal(canonical.Marshal(j.State(name)), canonical.Marshal(w.local(r, k))) {
-		w.fail(protocol.EvolveIsReplay, "key %d: the state of %s differs from a replay of its events", k, name)
+	s.failOnFindings(k, j.Decided(name, reflect.TypeOf(c).Name(), events))
+	if s.sampled() && !bytes.Equal(canonical.Marshal(j.State(name)), canonical.Marshal(s.local(r, k))) {
+		s.fail(protocol.EvolveIsReplay, "key %d: the state of %s differs from a replay of its events", k, name)
 	}
 }

@@ -84,93 +84,93 @@ func newSimulation(o Options) *simulation {
 	return &simulation{options: o, pcg: pcg, rng: rand.New(pcg), coverage: Coverage{}}
 }
 
-// reset prepares w to run seed, reusing its memory. All Regions are up and have no keys, the network
+// reset prepares s to run seed, reusing its memory. All Regions are up and have no keys, the network
 // is empty and has no faults, and the seed picks the kinds of faults that the run will inject.
-func (w *simulation) reset(seed uint64) {
-	w.seed = seed
-	w.now = epochMillis
-	w.ticks = 0
-	w.step = 0
-	w.materialCount = 0
-	w.failure = nil
-	w.converging = false
-	w.pcg.Seed(seed, 42) // the source of w.rng; the second value is arbitrary
+func (s *simulation) reset(seed uint64) {
+	s.seed = seed
+	s.now = epochMillis
+	s.ticks = 0
+	s.step = 0
+	s.materialCount = 0
+	s.failure = nil
+	s.converging = false
+	s.pcg.Seed(seed, 42) // the source of s.rng; the second value is arbitrary
 
-	w.regions = [regionCount]region{}
-	for i := range w.regions {
-		w.regions[i].up, w.regions[i].life = true, 1
+	s.regions = [regionCount]region{}
+	for i := range s.regions {
+		s.regions[i].up, s.regions[i].life = true, 1
 	}
 
 	// The network, with its faults and counters.
-	w.packets = w.packets[:0]
-	w.clock = 0
-	w.packetCount = 0
-	w.messagesSent = 0
-	w.eventCount = 0
-	w.linkChanges = w.linkChanges[:0]
-	w.brokerSnapshot = w.brokerSnapshot[:0]
-	w.busyLeader = nil
-	w.partitioned = [regionCount][regionCount]bool{}
-	w.paused = [regionCount][regionCount]bool{}
-	w.nextSendAt = [regionCount][regionCount]time.Duration{}
+	s.packets = s.packets[:0]
+	s.clock = 0
+	s.packetCount = 0
+	s.messagesSent = 0
+	s.eventCount = 0
+	s.linkChanges = s.linkChanges[:0]
+	s.brokerSnapshot = s.brokerSnapshot[:0]
+	s.busyLeader = nil
+	s.partitioned = [regionCount][regionCount]bool{}
+	s.paused = [regionCount][regionCount]bool{}
+	s.nextSendAt = [regionCount][regionCount]time.Duration{}
 
-	w.faultProfile = w.randomProfile()
-	w.checkers = [keyCount]protocol.Checker{}
-	for r := range w.regions {
-		w.elect(r)
+	s.faultProfile = s.randomProfile()
+	s.checkers = [keyCount]protocol.Checker{}
+	for r := range s.regions {
+		s.elect(r)
 	}
 }
 
 // run simulates one seed and returns the first invariant violation, or nil.
-func (w *simulation) run(seed uint64) *Failure {
-	w.reset(seed)
+func (s *simulation) run(seed uint64) *Failure {
+	s.reset(seed)
 	for k := range keyCount {
-		w.create(w.rng.IntN(regionCount), k)
+		s.create(s.rng.IntN(regionCount), k)
 	}
-	if w.reliable {
-		w.runReliable()
+	if s.reliable {
+		s.runReliable()
 	} else {
-		w.runUnreliable()
+		s.runUnreliable()
 	}
-	if w.trace != nil {
-		w.traceEnd()
+	if s.trace != nil {
+		s.traceEnd()
 	}
-	w.steps += uint64(w.step)
-	return w.failure
+	s.steps += uint64(s.step)
+	return s.failure
 }
 
 // sampled reports whether this seed also gets two expensive checks: that family.Decide does not
 // modify its input, and that replaying events reproduces the state.
-func (w *simulation) sampled() bool { return w.seed%64 == 0 || w.trace != nil }
+func (s *simulation) sampled() bool { return s.seed%64 == 0 || s.trace != nil }
 
-func (w *simulation) count(name string) { w.coverage[name]++ }
+func (s *simulation) count(name string) { s.coverage[name]++ }
 
-func (w *simulation) fail(i protocol.Invariant, format string, args ...any) {
-	if w.failure != nil {
+func (s *simulation) fail(i protocol.Invariant, format string, args ...any) {
+	if s.failure != nil {
 		return
 	}
-	w.failure = &Failure{
-		Seed: w.seed, Hostile: w.options.Hostile, StepLimit: w.options.Steps, Step: w.step,
+	s.failure = &Failure{
+		Seed: s.seed, Hostile: s.options.Hostile, StepLimit: s.options.Steps, Step: s.step,
 		Invariant: i, Detail: fmt.Sprintf(format, args...),
 	}
-	w.tracef("broken: %s: %s", i, w.failure.Detail)
+	s.tracef("broken: %s: %s", i, s.failure.Detail)
 }
 
 // failOnFindings fails the run if the invariant checker reported any violation for key k.
-func (w *simulation) failOnFindings(k int, findings []protocol.Finding) {
+func (s *simulation) failOnFindings(k int, findings []protocol.Finding) {
 	for _, f := range findings {
-		w.fail(f.Invariant, "key %d: %s %s", k, f.Region, f.Text)
+		s.fail(f.Invariant, "key %d: %s %s", k, f.Region, f.Text)
 	}
 }
 
-func (w *simulation) tracef(format string, args ...any) {
-	if w.trace == nil {
+func (s *simulation) tracef(format string, args ...any) {
+	if s.trace == nil {
 		return
 	}
 	text := fmt.Sprintf(format, args...)
-	if about := aboutKey.FindStringSubmatch(text); about == nil || w.options.Key == "" || about[1] == w.options.Key {
-		day := (w.now - epochMillis) / 86_400_000
-		fmt.Fprintf(w.trace, "%5d day %3d %8.3fs  %s\n", w.step, day, w.clock.Seconds(), text)
+	if about := aboutKey.FindStringSubmatch(text); about == nil || s.options.Key == "" || about[1] == s.options.Key {
+		day := (s.now - epochMillis) / 86_400_000
+		fmt.Fprintf(s.trace, "%5d day %3d %8.3fs  %s\n", s.step, day, s.clock.Seconds(), text)
 	}
 }
 
@@ -178,34 +178,34 @@ func (w *simulation) tracef(format string, args ...any) {
 var aboutKey = regexp.MustCompile(`^\w key (\d)`)
 
 // traceEnd writes each Region's final state of each key to the trace.
-func (w *simulation) traceEnd() {
+func (s *simulation) traceEnd() {
 	for k := range keyCount {
 		for r, name := range regionNames {
-			if l := w.local(r, k); !l.Shared.Version.IsZero() {
-				w.tracef("%s key %d  in the end: %s; its primary is %s",
+			if l := s.local(r, k); !l.Shared.Version.IsZero() {
+				s.tracef("%s key %d  in the end: %s; its primary is %s",
 					name, k, family.StatusOf(name, l), l.Shared.Primary)
 			}
 		}
 	}
 }
 
-func (w *simulation) env(r int) family.Env {
+func (s *simulation) env(r int) family.Env {
 	return family.Env{
 		Region:         regionNames[r],
-		Now:            w.now,
+		Now:            s.now,
 		HandoffTimeout: handoffTimeout,
-		Life:           w.regions[r].life,
+		Life:           s.regions[r].life,
 		Peers:          regionNames[:],
-		Lives:          w.lives(r),
+		Lives:          s.lives(r),
 	}
 }
 
 // lives returns every Region's life as known to Region r. The next call for r overwrites the result.
-func (w *simulation) lives(r int) []family.Life {
-	if !w.restores {
+func (s *simulation) lives(r int) []family.Life {
+	if !s.restores {
 		return nil
 	}
-	g := &w.regions[r]
+	g := &s.regions[r]
 	for q := range g.lives {
 		g.lives[q] = family.Life{Region: regionNames[q], Life: g.seen[q]}
 	}
@@ -213,65 +213,65 @@ func (w *simulation) lives(r int) []family.Life {
 	return g.lives[:]
 }
 
-func (w *simulation) local(r, k int) *family.MemberState { return &w.regions[r].keys[k].local }
+func (s *simulation) local(r, k int) *family.MemberState { return &s.regions[r].keys[k].local }
 
-func (w *simulation) isPrimary(r, k int) bool { return family.IsPrimary(regionNames[r], w.local(r, k)) }
+func (s *simulation) isPrimary(r, k int) bool { return family.IsPrimary(regionNames[r], s.local(r, k)) }
 
-func (w *simulation) newMaterial(k int) family.MaterialID {
-	w.materialCount++
-	return family.MaterialID{byte(w.materialCount >> 8), byte(w.materialCount), 0, byte(k)}
+func (s *simulation) newMaterial(k int) family.MaterialID {
+	s.materialCount++
+	return family.MaterialID{byte(s.materialCount >> 8), byte(s.materialCount), 0, byte(k)}
 }
 
 // apply executes a command on key k in Region r: it turns the command into events, commits them, checks
 // the invariants and notifies the relay, which replicates the change to other Regions. It may inject a
 // leader failure before or after the commit, and then returns errLost.
-func (w *simulation) apply(r, k int, c family.Command) error {
-	events, err := w.decide(r, w.local(r, k), c)
+func (s *simulation) apply(r, k int, c family.Command) error {
+	events, err := s.decide(r, s.local(r, k), c)
 	if len(events) == 0 { // the command was rejected or changes nothing
 		return err
 	}
-	leaderFails := w.leaderLost()          // a random choice
-	if leaderFails && w.rng.IntN(2) == 0 { // half of the failures precede the commit
-		w.count("fault: leader lost, not applied")
-		w.tracef("%s key %d  %T not applied: the leader failed", regionNames[r], k, c)
-		w.elect(r)
+	leaderFails := s.leaderLost()          // a random choice
+	if leaderFails && s.rng.IntN(2) == 0 { // half of the failures precede the commit
+		s.count("fault: leader lost, not applied")
+		s.tracef("%s key %d  %T not applied: the leader failed", regionNames[r], k, c)
+		s.elect(r)
 		return errLost
 	}
-	w.commit(r, k, c, events)
+	s.commit(r, k, c, events)
 	if leaderFails {
-		w.count("fault: leader lost, applied")
-		w.tracef("%s key %d  applied, but the leader failed", regionNames[r], k)
-		w.elect(r)
+		s.count("fault: leader lost, applied")
+		s.tracef("%s key %d  applied, but the leader failed", regionNames[r], k)
+		s.elect(r)
 		return errLost
 	}
-	w.changed(r, k) // notifies the relay
+	s.changed(r, k) // notifies the relay
 	return nil
 }
 
 // commit applies the events of command c to key k in Region r, and checks the invariants.
-func (w *simulation) commit(r, k int, c family.Command, events []family.Event) {
-	w.evolve(r, k, events)
-	w.regions[r].keys[k].changed = w.now // the start of any simulated replication delay
-	w.options.Watch.Decided(regionNames[r], w.now, keyRefs[k].KeyID, c, events)
-	w.check(r, k, c, events)
+func (s *simulation) commit(r, k int, c family.Command, events []family.Event) {
+	s.evolve(r, k, events)
+	s.regions[r].keys[k].changed = s.now // the start of any simulated replication delay
+	s.options.Watch.Decided(regionNames[r], s.now, keyRefs[k].KeyID, c, events)
+	s.check(r, k, c, events)
 }
 
 // evolve applies events to key k in Region r, and adds them to the coverage counters and the trace.
-func (w *simulation) evolve(r, k int, events []family.Event) {
-	l := w.local(r, k)
+func (s *simulation) evolve(r, k int, events []family.Event) {
+	l := s.local(r, k)
 	before := *l
-	w.eventCount += len(events)
+	s.eventCount += len(events)
 	for _, e := range events {
-		w.coverage[family.EventName(e)]++
-		if w.external(r, k) {
-			w.count("external: " + family.EventName(e))
+		s.coverage[family.EventName(e)]++
+		if s.external(r, k) {
+			s.count("external: " + family.EventName(e))
 		}
-		if w.trace != nil {
-			w.tracef("%s key %d  %s", regionNames[r], k, family.Describe(e))
+		if s.trace != nil {
+			s.tracef("%s key %d  %s", regionNames[r], k, family.Describe(e))
 		}
 		family.Evolve(regionNames[r], l, e)
 		if p, ok := e.(family.PrimaryResumed); ok && len(p.Record.Materials) < len(before.Shared.Materials) {
-			w.count("material lost with a history")
+			s.count("material lost with a history")
 		}
 	}
 }
@@ -279,7 +279,7 @@ func (w *simulation) evolve(r, k int, events []family.Event) {
 // errLost means that the leader failed during a command, which may or may not have committed.
 var errLost = errors.New("leader failed; the command's outcome is unknown")
 
-func (w *simulation) leaderLost() bool { return !w.converging && w.rng.Float64() < w.unknownOutcome }
+func (s *simulation) leaderLost() bool { return !s.converging && s.rng.Float64() < s.unknownOutcome }
 
 // indexOf returns the index of a Region in regionNames.
 func indexOf(name string) int { return int(name[0] - 'A') }

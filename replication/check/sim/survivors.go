@@ -10,46 +10,46 @@ import (
 
 // convergeWithoutPrimary takes down the primary Region of a random key and promotes a replica. It fails the run unless
 // the survivors converge while that Region stays lost. Its return would hide a replica that only it knew.
-func (w *simulation) convergeWithoutPrimary() {
-	k := w.rng.IntN(keyCount)
-	order := w.rng.Perm(regionCount)
-	i := slices.IndexFunc(order, func(r int) bool { return w.local(r, k).Live() && !w.isPrimary(r, k) })
+func (s *simulation) convergeWithoutPrimary() {
+	k := s.rng.IntN(keyCount)
+	order := s.rng.Perm(regionCount)
+	i := slices.IndexFunc(order, func(r int) bool { return s.local(r, k).Live() && !s.isPrimary(r, k) })
 	if i < 0 {
 		return
 	}
 	promoted := order[i]
 
-	w.startConverging()
-	w.outage(indexOf(w.local(promoted, k).Shared.Primary))
-	w.count("fault: Region stays lost")
-	w.submit(promoted, k, "ForcePromote", family.ForcePromote{})
-	if w.rng.IntN(2) == 0 { // the next leader must derive its work from the stored state
-		w.elect(promoted)
-		w.regions[promoted].leaders[deposedLeader] = nil
+	s.startConverging()
+	s.outage(indexOf(s.local(promoted, k).Shared.Primary))
+	s.count("fault: Region stays lost")
+	s.submit(promoted, k, "ForcePromote", family.ForcePromote{})
+	if s.rng.IntN(2) == 0 { // the next leader must derive its work from the stored state
+		s.elect(promoted)
+		s.regions[promoted].leaders[deposedLeader] = nil
 	}
 
-	w.runUntil(func() bool { return w.survivorBehind(k) == "" })
-	if text := w.survivorBehind(k); text != "" {
-		w.fail(protocol.SharedPropertiesConverge, "key %d, while a Region stays lost: %s", k, text)
+	s.runUntil(func() bool { return s.survivorBehind(k) == "" })
+	if text := s.survivorBehind(k); text != "" {
+		s.fail(protocol.SharedPropertiesConverge, "key %d, while a Region stays lost: %s", k, text)
 	}
 }
 
 // survivorBehind describes a running Region whose replica of key k has not caught up with a running primary, or
 // returns "" if there is none. It skips keys that are recovering from log loss, which may wait for the lost Region.
-func (w *simulation) survivorBehind(k int) string {
+func (s *simulation) survivorBehind(k int) string {
 	var survivors []int
-	for r := range w.regions {
-		if l := w.local(r, k); w.regions[r].up && l.Live() && !l.Suspended {
+	for r := range s.regions {
+		if l := s.local(r, k); s.regions[r].up && l.Live() && !l.Suspended {
 			survivors = append(survivors, r)
 		}
 	}
 	for _, p := range survivors {
-		if !w.isPrimary(p, k) {
+		if !s.isPrimary(p, k) {
 			continue
 		}
-		record := &w.local(p, k).Shared
+		record := &s.local(p, k).Shared
 		for _, r := range survivors {
-			l := w.local(r, k)
+			l := s.local(r, k)
 			switch {
 			case l.Shared.Version != record.Version:
 				return fmt.Sprintf("%s has key record %v, but the primary in %s has %v",

@@ -42,12 +42,13 @@ const noKey = "-"
 
 // writeAccount writes the faults, elections, log lines, replication messages, events and requests of a run in
 // order of time. Like the verdicts, it counts time from the beginning of the recording.
-func (w *simulation) writeAccount(out io.Writer, report *chaos.Report, filter simulator.Filter) error {
-	recorded, err := w.recordedLines(report.Attempts)
+func (sim *simulation) writeAccount(out io.Writer, report *chaos.Report, filter simulator.Filter) error {
+	recorded, err := sim.recordedLines(report.Attempts)
 	if err != nil {
 		return err
 	}
-	lines := slices.Concat(recorded, faultProblemLines(report.Faults), w.logLines(), w.messageLines(), w.eventLines())
+	lines := slices.Concat(recorded, faultProblemLines(report.Faults),
+		sim.logLines(), sim.messageLines(), sim.eventLines())
 	lines = append(lines, accountLine{at: time.Duration(report.LoadBegin), kind: "log", text: "the load begins"})
 	slices.SortStableFunc(lines, func(a, b accountLine) int {
 		return cmp.Or(cmp.Compare(a.at.Milliseconds(), b.at.Milliseconds()), a.rank-b.rank)
@@ -92,16 +93,16 @@ var electionText = regexp.MustCompile(`raft: [^"]*([Ee]lection|entering|vote|ste
 var nodeReference = regexp.MustCompile(`[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}|[\d.]{7,}:\d+`)
 
 // nameNodes replaces the IDs and addresses of nodes with their names.
-func (w *simulation) nameNodes(text string) string {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	return nodeReference.ReplaceAllStringFunc(text, func(found string) string { return cmp.Or(w.names[found], found) })
+func (sim *simulation) nameNodes(text string) string {
+	sim.mu.Lock()
+	defer sim.mu.Unlock()
+	return nodeReference.ReplaceAllStringFunc(text, func(ref string) string { return cmp.Or(sim.names[ref], ref) })
 }
 
-func (w *simulation) logLines() (lines []accountLine) {
-	for _, l := range w.log.lines {
-		line := accountLine{at: l.at.Sub(w.began), kind: "log", place: l.node, rank: rankNode}
-		line.text = w.nameNodes(l.text)
+func (sim *simulation) logLines() (lines []accountLine) {
+	for _, l := range sim.log.lines {
+		line := accountLine{at: l.at.Sub(sim.began), kind: "log", place: l.node, rank: rankNode}
+		line.text = sim.nameNodes(l.text)
 		message, _ := strconv.Unquote(strings.TrimPrefix(line.text, "INFO msg=")) // empty if attributes follow it
 		if effect, isFault := strings.CutPrefix(message, faultPrefix); isFault {
 			line.kind, line.text = "fault", effect
@@ -114,13 +115,13 @@ func (w *simulation) logLines() (lines []accountLine) {
 }
 
 // messageLines returns a line for the sending of each replication message, and one for its result.
-func (w *simulation) messageLines() (lines []accountLine) {
-	for _, m := range w.log.sent {
+func (sim *simulation) messageLines() (lines []accountLine) {
+	for _, m := range sim.log.sent {
 		what := fmt.Sprintf("%s of %s to %s", m.name, m.key, m.to)
 		sent := accountLine{kind: "replication", place: m.node, key: m.key, text: "sends " + what, rank: rankSend}
-		sent.at = m.ended.Add(-m.took).Sub(w.began)
+		sent.at = m.ended.Add(-m.took).Sub(sim.began)
 		result := sent
-		result.at = m.ended.Sub(w.began)
+		result.at = m.ended.Sub(sim.began)
 		result.text = m.result + ": " + what
 		result.rank = rankResponse
 		lines = append(lines, sent, result)
@@ -128,9 +129,9 @@ func (w *simulation) messageLines() (lines []accountLine) {
 	return lines
 }
 
-func (w *simulation) eventLines() (lines []accountLine) {
-	for _, e := range w.events {
-		line := accountLine{at: e.at.Sub(w.began), kind: "event", place: e.Region, rank: rankEvent}
+func (sim *simulation) eventLines() (lines []accountLine) {
+	for _, e := range sim.events {
+		line := accountLine{at: e.at.Sub(sim.began), kind: "event", place: e.Region, rank: rankEvent}
 		line.key = cmp.Or(e.Key, noKey)
 		line.text = strings.TrimSpace(fmt.Sprint(e.Seq, " ", e.Key)) + ": " + e.Text
 		if e.From != nil {
@@ -141,8 +142,8 @@ func (w *simulation) eventLines() (lines []accountLine) {
 	return lines
 }
 
-func (w *simulation) readRecording() (*history.History, error) {
-	file, err := os.Open(filepath.Join(w.dir, simulator.RecordingFile))
+func (sim *simulation) readRecording() (*history.History, error) {
+	file, err := os.Open(filepath.Join(sim.dir, simulator.RecordingFile))
 	if err != nil {
 		return nil, err
 	}
@@ -151,8 +152,8 @@ func (w *simulation) readRecording() (*history.History, error) {
 }
 
 // recordedLines returns the faults, requests and responses of the recording, and the attempts of the requests.
-func (w *simulation) recordedLines(attempts []chaos.Attempt) (lines []accountLine, err error) {
-	h, err := w.readRecording()
+func (sim *simulation) recordedLines(attempts []chaos.Attempt) (lines []accountLine, err error) {
+	h, err := sim.readRecording()
 	if err != nil {
 		return nil, err
 	}
@@ -160,7 +161,7 @@ func (w *simulation) recordedLines(attempts []chaos.Attempt) (lines []accountLin
 		if repeatsFault(m) || m.Log != nil || recording.IsDeliberateTimeout(m) {
 			continue
 		}
-		text := w.markText(m)
+		text := sim.markText(m)
 		lines = append(lines, accountLine{at: time.Duration(m.At), kind: "fault", text: text, rank: rankFault})
 	}
 	byClient := map[string][]chaos.Attempt{}
@@ -185,7 +186,7 @@ func (w *simulation) recordedLines(attempts []chaos.Attempt) (lines []accountLin
 		e.Request.Key, e.Request.Alias = "", "" // the line names them already
 		request.text += values(e.Request)
 		lines = append(lines, request)
-		lines = append(lines, w.attemptLines(e, request.key, attemptsOf(e, byClient[e.Client]))...)
+		lines = append(lines, sim.attemptLines(e, request.key, attemptsOf(e, byClient[e.Client]))...)
 		lines = append(lines, response)
 	}
 	return lines, nil
@@ -200,13 +201,13 @@ func repeatsFault(m history.Mark) bool {
 
 // markText returns the text of a fault's mark. A fault that waits for a write to interrupt is only armed when the
 // nemesis begins it. Another line shows when it strikes.
-func (w *simulation) markText(m history.Mark) string {
+func (sim *simulation) markText(m history.Mark) string {
 	f := m.Scheduled
 	if f == nil || f.Ended {
 		return m.Text
 	}
 	kills := f.Kind == "kill" || f.Kind == "corrupt"
-	if f.Kind == "power-loss" || (kills && w.job.Trial.Tuning.TornWrites) {
+	if f.Kind == "power-loss" || (kills && sim.job.Trial.Tuning.TornWrites) {
 		return "armed: " + f.String()
 	}
 	return m.Text
@@ -233,7 +234,7 @@ func attemptsOf(e history.Entry, all []chaos.Attempt) []chaos.Attempt {
 }
 
 // attemptLines returns a line for the end of each attempt of the request e, if it was retried or got no response.
-func (w *simulation) attemptLines(e history.Entry, key string, attempts []chaos.Attempt) (lines []accountLine) {
+func (sim *simulation) attemptLines(e history.Entry, key string, attempts []chaos.Attempt) (lines []accountLine) {
 	if len(attempts) == 1 && attempts[0].Error == "" {
 		return nil
 	}
@@ -241,7 +242,7 @@ func (w *simulation) attemptLines(e history.Entry, key string, attempts []chaos.
 		line := accountLine{at: time.Duration(a.End), kind: "attempt", key: key, rank: rankResponse}
 		line.place = cmp.Or(a.Node, e.Region)
 		sent := time.Duration(a.Start).Truncate(time.Millisecond)
-		result := cmp.Or(w.nameNodes(a.Error), fmt.Sprint("status ", a.Status))
+		result := cmp.Or(sim.nameNodes(a.Error), fmt.Sprint("status ", a.Status))
 		line.text = fmt.Sprintf("%s %s, attempt %d of %d, sent at %.3f: %s",
 			e.Client, e.Operation, i+1, len(attempts), sent.Seconds(), result)
 		lines = append(lines, line)

@@ -13,12 +13,12 @@ import (
 )
 
 // checkEffects runs the checker "effects" on the recorded writes and the leaders' event logs.
-func (w *simulation) checkEffects(report *chaos.Report) clients.Verdict {
+func (sim *simulation) checkEffects(report *chaos.Report) clients.Verdict {
 	run := effects.Run{
-		Writes:             w.writes.Writes(),
-		Began:              w.began,
-		LoadBegan:          w.began.Add(time.Duration(report.LoadBegin)),
-		DelaysDeletion:     w.mayDelayDeletion(report.Faults),
+		Writes:             sim.writes.Writes(),
+		Began:              sim.began,
+		LoadBegan:          sim.began.Add(time.Duration(report.LoadBegin)),
+		DelaysDeletion:     sim.mayDelayDeletion(report.Faults),
 		IgnoresInvocations: slices.ContainsFunc(report.Faults, mayLoseResponseToWrite),
 	}
 	converged := func(v clients.Verdict) bool { return v.Checker == "settled" && v.OK() }
@@ -28,7 +28,7 @@ func (w *simulation) checkEffects(report *chaos.Report) clients.Verdict {
 	}
 
 	var err error
-	run.Logs, err = w.readLogs()
+	run.Logs, err = sim.readLogs()
 	if err != nil {
 		return clients.Verdict{Checker: effects.Name, Undecided: err.Error()}
 	}
@@ -36,8 +36,8 @@ func (w *simulation) checkEffects(report *chaos.Report) clients.Verdict {
 }
 
 // mayDelayDeletion reports whether a lag profile of the run may have had a delay of the class "deletion".
-func (w *simulation) mayDelayDeletion(faults []chaos.Applied) bool {
-	if lag := w.job.Trial.Lag; lag != nil && lag.Deletion.Longest() > 0 {
+func (sim *simulation) mayDelayDeletion(faults []chaos.Applied) bool {
+	if lag := sim.job.Trial.Lag; lag != nil && lag.Deletion.Longest() > 0 {
 		return true
 	}
 	choosesClasses := func(a chaos.Applied) bool { return a.Fault.Kind == chaos.Lag && len(a.Fault.Flags) > 0 }
@@ -50,14 +50,14 @@ func mayLoseResponseToWrite(a chaos.Applied) bool {
 }
 
 // readLogs returns the event log of each Region.
-func (w *simulation) readLogs() (map[string][]effects.Record, error) {
-	file, err := layout.ReadCluster(w.c.Dir) // faults may have replaced nodes
+func (sim *simulation) readLogs() (map[string][]effects.Record, error) {
+	file, err := layout.ReadCluster(sim.c.Dir) // faults may have replaced nodes
 	if err != nil {
 		return nil, err
 	}
 	logs := map[string][]effects.Record{}
 	for _, region := range file.Regions {
-		logs[region.Name], err = w.readLog(&region)
+		logs[region.Name], err = sim.readLog(&region)
 		if err != nil {
 			return nil, fmt.Errorf("read the event log of %s: %w", region.Name, err)
 		}
@@ -65,10 +65,10 @@ func (w *simulation) readLogs() (map[string][]effects.Record, error) {
 	return logs, nil
 }
 
-func (w *simulation) readLog(region *layout.Region) ([]effects.Record, error) {
-	ctx, cancel := context.WithTimeout(w.t.Context(), time.Minute)
+func (sim *simulation) readLog(region *layout.Region) ([]effects.Record, error) {
+	ctx, cancel := context.WithTimeout(sim.t.Context(), time.Minute)
 	defer cancel()
-	leader, err := w.c.Client().Leader(ctx, region)
+	leader, err := sim.c.Client().Leader(ctx, region)
 	if err != nil {
 		return nil, err
 	}
@@ -77,10 +77,10 @@ func (w *simulation) readLog(region *layout.Region) ([]effects.Record, error) {
 		return nil, err
 	}
 
-	w.mu.Lock()
-	defer w.mu.Unlock()
+	sim.mu.Lock()
+	defer sim.mu.Unlock()
 	for i := range log {
-		log[i].Applied = w.applied[region.Name].of(log[i].Seq)
+		log[i].Applied = sim.applied[region.Name].of(log[i].Seq)
 	}
 	return log, nil
 }

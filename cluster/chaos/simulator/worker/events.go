@@ -17,13 +17,13 @@ type event struct {
 }
 
 // readEvents reads the event logs of all Regions.
-func (w *simulation) readEvents() error {
-	ctx, cancel := context.WithTimeout(w.t.Context(), time.Minute)
+func (sim *simulation) readEvents() error {
+	ctx, cancel := context.WithTimeout(sim.t.Context(), time.Minute)
 	defer cancel()
-	return w.c.Client().Events(ctx, w.job.Trial.Regions, adminapi.EventQuery{}, func(e *timeline.Entry) error {
-		w.mu.Lock()
-		defer w.mu.Unlock()
-		w.events = append(w.events, event{new(*e), w.applied[e.Region].of(e.Seq)})
+	return sim.c.Client().Events(ctx, sim.job.Trial.Regions, adminapi.EventQuery{}, func(e *timeline.Entry) error {
+		sim.mu.Lock()
+		defer sim.mu.Unlock()
+		sim.events = append(sim.events, event{new(*e), sim.applied[e.Region].of(e.Seq)})
 		return nil
 	})
 }
@@ -55,18 +55,18 @@ func (a *applyTimes) of(seq uint64) time.Time {
 
 // observeApplies returns the OnApply hook of a node that is about to start. The hook ignores the goroutines that
 // outlive a crash, because what they apply is not on the node's disk.
-func (w *simulation) observeApplies(c *node.Config) func(seq uint64) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if w.applied[c.Region.Name] == nil {
-		w.applied[c.Region.Name] = &applyTimes{}
+func (sim *simulation) observeApplies(c *node.Config) func(seq uint64) {
+	sim.mu.Lock()
+	defer sim.mu.Unlock()
+	if sim.applied[c.Region.Name] == nil {
+		sim.applied[c.Region.Name] = &applyTimes{}
 	}
-	crashes := w.crashes[c.Node.Name]
+	crashes := sim.crashes[c.Node.Name]
 	return func(seq uint64) {
-		w.mu.Lock()
-		defer w.mu.Unlock()
-		if w.crashes[c.Node.Name] == crashes {
-			w.applied[c.Region.Name].add(c.Region.Life, seq, time.Now())
+		sim.mu.Lock()
+		defer sim.mu.Unlock()
+		if sim.crashes[c.Node.Name] == crashes {
+			sim.applied[c.Region.Name].add(c.Region.Life, seq, time.Now())
 		}
 	}
 }

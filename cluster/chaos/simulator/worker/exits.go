@@ -17,49 +17,49 @@ import (
 // file, and its error must name that cause.
 
 // nodeFailed judges a node's exit.
-func (w *simulation) nodeFailed(name string, err error) {
-	w.logFault(name, "the node exited: "+err.Error())
-	w.checkExit(name, "exited by itself", err)
+func (sim *simulation) nodeFailed(name string, err error) {
+	sim.logFault(name, "the node exited: "+err.Error())
+	sim.checkExit(name, "exited by itself", err)
 }
 
 // startFailed judges a node that could not start. The other nodes often hide that from the clients, and a later
 // replacement of the node would destroy the evidence.
-func (w *simulation) startFailed(name string, err error) {
-	w.logFault(name, "the node cannot start: "+err.Error())
-	w.checkExit(name, "could not start, although no fault had damaged its disk", err)
+func (sim *simulation) startFailed(name string, err error) {
+	sim.logFault(name, "the node cannot start: "+err.Error())
+	sim.checkExit(name, "could not start, although no fault had damaged its disk", err)
 }
 
 // recovered judges a panic from which a node or, if name is empty, the gateway has recovered.
-func (w *simulation) recovered(name string, p *nodelog.Panic) {
-	w.checkExit(name, "recovered from a panic", errors.New(p.Value), p.Excerpt()...)
+func (sim *simulation) recovered(name string, p *nodelog.Panic) {
+	sim.checkExit(name, "recovered from a panic", errors.New(p.Value), p.Excerpt()...)
 }
 
-func (w *simulation) checkExit(name, what string, err error, excerpt ...string) {
+func (sim *simulation) checkExit(name, what string, err error, excerpt ...string) {
 	subject := "node " + name
 	if name == "" {
 		subject = "the gateway"
 	}
-	id := w.nodeID(name)
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	switch kind := w.broken[name].Kind; {
+	id := sim.nodeID(name)
+	sim.mu.Lock()
+	defer sim.mu.Unlock()
+	switch kind := sim.broken[name].Kind; {
 	case kind == hungDisk:
-		w.situations[simulator.ExitOnHungDisk]++
+		sim.situations[simulator.ExitOnHungDisk]++
 	case kind == fullDisk && layout.IsDiskFull(err):
 	case kind == failingDisk && isIOError(err):
-	case kind == corrupt || w.damaged[id]:
-	case w.exits.Violation == "":
-		w.exitedAt = time.Since(w.began)
-		text := strings.ReplaceAll(err.Error(), w.dir, "")
-		w.exits.Violation = fmt.Sprintf("at %.3f s, %s %s: %s", w.exitedAt.Seconds(), subject, what, text)
-		w.exits.Notes = append(w.exits.Notes, exits.Quote(excerpt)...)
-		w.stopLoad()
+	case kind == corrupt || sim.damaged[id]:
+	case sim.exits.Violation == "":
+		sim.exitedAt = time.Since(sim.began)
+		text := strings.ReplaceAll(err.Error(), sim.dir, "")
+		sim.exits.Violation = fmt.Sprintf("at %.3f s, %s %s: %s", sim.exitedAt.Seconds(), subject, what, text)
+		sim.exits.Notes = append(sim.exits.Notes, exits.Quote(excerpt)...)
+		sim.stopLoad()
 	}
 }
 
 // nodeID returns the ID of the node that has the given name now, or "". A replacement gets a new one.
-func (w *simulation) nodeID(name string) string {
-	file, err := layout.ReadCluster(w.clusterDir())
+func (sim *simulation) nodeID(name string) string {
+	file, err := layout.ReadCluster(sim.clusterDir())
 	if err != nil {
 		return ""
 	}

@@ -29,32 +29,32 @@ const (
 )
 
 // breakHardware injects a simulated hardware fault, and returns the function that ends it.
-func (w *simulation) breakHardware(ctx context.Context, f chaos.Fault, nodes []string) (repair func(), err error) {
+func (sim *simulation) breakHardware(ctx context.Context, f chaos.Fault, nodes []string) (repair func(), err error) {
 	switch f.Kind {
 	case skew:
-		w.setSkew(nodes[0], f.By)
-		return func() { w.setSkew(nodes[0], 0) }, nil
+		sim.setSkew(nodes[0], f.By)
+		return func() { sim.setSkew(nodes[0], 0) }, nil
 	case slowDisk:
-		return w.slowDisks.begin(nodes, f.By), nil
+		return sim.slowDisks.begin(nodes, f.By), nil
 	case starve:
-		return w.processors.starve(nodes, f.By), nil
+		return sim.processors.starve(nodes, f.By), nil
 	case loseRegion:
-		return func() {}, w.leaveOneDisk(nodes)
+		return func() {}, sim.leaveOneDisk(nodes)
 	}
-	return w.breakDisks(ctx, f, nodes)
+	return sim.breakDisks(ctx, f, nodes)
 }
 
-// breakDisks cuts the power of all nodes, or breaks the disk of the first. Until the repair, w.broken lists the fault,
-// which excuses an exit of that node that the fault explains.
-func (w *simulation) breakDisks(ctx context.Context, f chaos.Fault, nodes []string) (repair func(), err error) {
-	name, machines := nodes[0], w.c.Machines
-	w.mu.Lock()
-	r := rand.New(rand.NewPCG(w.random.Uint64(), 0))
-	w.broken[name] = f
-	w.mu.Unlock()
+// breakDisks cuts the power of all nodes, or breaks the disk of the first. Until the repair, sim.broken lists the
+// fault, which excuses an exit of that node that the fault explains.
+func (sim *simulation) breakDisks(ctx context.Context, f chaos.Fault, nodes []string) (repair func(), err error) {
+	name, machines := nodes[0], sim.c.Machines
+	sim.mu.Lock()
+	r := rand.New(rand.NewPCG(sim.random.Uint64(), 0))
+	sim.broken[name] = f
+	sim.mu.Unlock()
 	switch f.Kind {
 	case powerLoss:
-		err = w.cutPower(ctx, nodes, r)
+		err = sim.cutPower(ctx, nodes, r)
 	case hungDisk:
 		machines.SetDisk(name, func(string) time.Duration { return f.For + time.Hour })
 	case fullDisk:
@@ -62,7 +62,7 @@ func (w *simulation) breakDisks(ctx context.Context, f chaos.Fault, nodes []stri
 	case failingDisk:
 		machines.FailDisk(name, ioErrors(cmp.Or(f.P, 1)))
 	case corrupt:
-		err = w.corruptFile(name, f.File, r)
+		err = sim.corruptFile(name, f.File, r)
 	default:
 		err = fmt.Errorf("the simulator has no fault %s", f.Kind)
 	}
@@ -70,9 +70,9 @@ func (w *simulation) breakDisks(ctx context.Context, f chaos.Fault, nodes []stri
 		machines.SetDisk(name, nil)
 		machines.FailDisk(name, nil)
 		time.Sleep(time.Millisecond) // a node that is exiting right now must still find its fault listed
-		w.mu.Lock()
-		defer w.mu.Unlock()
-		delete(w.broken, name)
+		sim.mu.Lock()
+		defer sim.mu.Unlock()
+		delete(sim.broken, name)
 	}, err
 }
 
@@ -94,37 +94,37 @@ func ioErrors(p float64) func(write bool) error {
 }
 
 // corruptFile requires the node to be stopped.
-func (w *simulation) corruptFile(name, part string, r *rand.Rand) error {
-	change, err := w.c.Machines.Damage(name, cmp.Or(part, "key-ring"), r)
+func (sim *simulation) corruptFile(name, part string, r *rand.Rand) error {
+	change, err := sim.c.Machines.Damage(name, cmp.Or(part, "key-ring"), r)
 	if err != nil {
 		return err
 	}
-	w.logFault(name, "damaged "+change)
-	id := w.nodeID(name)
-	w.mu.Lock()
-	w.damaged[id] = true
-	w.mu.Unlock()
-	if w.disks == nil {
+	sim.logFault(name, "damaged "+change)
+	id := sim.nodeID(name)
+	sim.mu.Lock()
+	sim.damaged[id] = true
+	sim.mu.Unlock()
+	if sim.disks == nil {
 		return nil
 	}
-	return w.disks.SyncAll(string(w.c.Machines.Of(name).Dir)) // a power loss must not undo the damage
+	return sim.disks.SyncAll(string(sim.c.Machines.Of(name).Dir)) // a power loss must not undo the damage
 }
 
 // leaveOneDisk destroys the Raft logs of all but one of the stopped nodes. It writes that node's state store, which
 // a simulation keeps in memory, to its directory, where recover-region looks for it.
-func (w *simulation) leaveOneDisk(nodes []string) error {
+func (sim *simulation) leaveOneDisk(nodes []string) error {
 	survivor := nodes[rand.N(len(nodes))]
-	w.logFault(survivor, "only this node's disk survives")
+	sim.logFault(survivor, "only this node's disk survives")
 	for _, name := range nodes {
 		if name == survivor {
 			continue
 		}
-		if err := os.RemoveAll(w.clusterDir().Node(name).Raft()); err != nil {
+		if err := os.RemoveAll(sim.clusterDir().Node(name).Raft()); err != nil {
 			return err
 		}
 	}
-	memory, dir := w.c.Machines.State(survivor)
-	_, err := vfs.Clone(memory, vfs.Default, dir, w.clusterDir().Node(survivor).State())
+	memory, dir := sim.c.Machines.State(survivor)
+	_, err := vfs.Clone(memory, vfs.Default, dir, sim.clusterDir().Node(survivor).State())
 	return err
 }
 
@@ -132,21 +132,21 @@ func (w *simulation) leaveOneDisk(nodes []string) error {
 const faultPrefix = "simulator: "
 
 // logFault adds what a fault did to the nodes' logs.
-func (w *simulation) logFault(name, text string) {
-	slog.New(slog.NewTextHandler(w.log, nil)).Info(faultPrefix+text, "node", name)
+func (sim *simulation) logFault(name, text string) {
+	slog.New(slog.NewTextHandler(sim.log, nil)).Info(faultPrefix+text, "node", name)
 }
 
 // clockOf returns a node's wall clock.
-func (w *simulation) clockOf(name string) func() time.Time {
+func (sim *simulation) clockOf(name string) func() time.Time {
 	return func() time.Time {
-		w.mu.Lock()
-		defer w.mu.Unlock()
-		return skewedNow(w.skews[name])
+		sim.mu.Lock()
+		defer sim.mu.Unlock()
+		return skewedNow(sim.skews[name])
 	}
 }
 
-func (w *simulation) setSkew(name string, by time.Duration) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.skews[name] = by
+func (sim *simulation) setSkew(name string, by time.Duration) {
+	sim.mu.Lock()
+	defer sim.mu.Unlock()
+	sim.skews[name] = by
 }

@@ -7,8 +7,8 @@ import (
 
 // ignoreLeaks must be deferred around the bubble. It recovers from synctest's panic about blocked goroutines if a
 // node has exited, because its goroutines then stay blocked by design, or if they only wait for Raft.
-func ignoreLeaks(w **simulation) {
-	halted := *w != nil && (*w).c != nil && (*w).c.Halted()
+func ignoreLeaks(sim **simulation) {
+	halted := *sim != nil && (*sim).c != nil && (*sim).c.Halted()
 	stacks := make([]byte, 1<<20)
 	stacks = stacks[:runtime.Stack(stacks, true)]
 	if halted || onlyRaftFuturesLeaked(string(stacks)) {

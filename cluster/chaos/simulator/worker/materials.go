@@ -11,12 +11,12 @@ import (
 
 // checkMaterials adds an invariant to the verdict "invariants" that holds only once the Regions have converged. The
 // event logs cannot show it, because a recovered Region's log is incomplete.
-func (w *simulation) checkMaterials(verdicts []clients.Verdict) {
+func (sim *simulation) checkMaterials(verdicts []clients.Verdict) {
 	verdictOf := func(checker string) *clients.Verdict {
 		return &verdicts[slices.IndexFunc(verdicts, func(v clients.Verdict) bool { return v.Checker == checker })]
 	}
 	if verdictOf("settled").OK() {
-		held, _ := w.c.Client().EveryKey(w.t.Context(), 0) // a silent Region cannot have converged
+		held, _ := sim.c.Client().EveryKey(sim.t.Context(), 0) // a silent Region cannot have converged
 		v := verdictOf("invariants")
 		v.Violation = cmp.Or(v.Violation, strandedMaterial(held.States))
 	}

@@ -23,14 +23,15 @@ const (
 )
 
 // observeSyncs makes a power loss keep only what the nodes have synced, if this program can see their system calls.
-// Otherwise w.disks stays nil, and only the state store and a Raft transaction in flight lose anything.
-func (w *simulation) observeSyncs() {
+// Otherwise sim.disks stays nil, and only the state store and a Raft transaction in flight lose anything.
+func (sim *simulation) observeSyncs() {
 	tracker := disk.NewTracker()
-	if seeded.ObserveDisk(tracker.Wrote, w.synced) {
-		w.disks = tracker
+	if seeded.ObserveDisk(tracker.Wrote, sim.synced) {
+		sim.disks = tracker
 		return
 	}
-	w.exits.Notes = append(w.exits.Notes, "power losses kept most unsynced writes: syncs are observed only on Linux")
+	sim.exits.Notes = append(sim.exits.Notes,
+		"power losses kept most unsynced writes: syncs are observed only on Linux")
 }
 
 // A syncTrap stops a node in the middle of a sync, which therefore makes nothing durable.
@@ -42,10 +43,10 @@ type syncTrap struct {
 	fired   chan string
 }
 
-// synced is called by the goroutine that syncs fd. It must not use w.mu, which that goroutine may hold. That is
+// synced is called by the goroutine that syncs fd. It must not use sim.mu, which that goroutine may hold. That is
 // safe on the patched runtime, where only one goroutine runs at a time.
-func (w *simulation) synced(fd int) {
-	for _, trap := range w.syncTraps {
+func (sim *simulation) synced(fd int) {
+	for _, trap := range sim.syncTraps {
 		name, inside := strings.CutPrefix(disk.Path(fd)+"/", trap.dir+"/")
 		if !inside || trap.raftLog != (name == "raft/raft.db/") {
 			continue
@@ -57,26 +58,26 @@ func (w *simulation) synced(fd int) {
 			return
 		}
 	}
-	if err := w.disks.Synced(fd); err != nil {
+	if err := sim.disks.Synced(fd); err != nil {
 		panic("the simulator cannot track a sync: " + err.Error()) // the node would take an error for its disk's
 	}
 }
 
 // cutPower cuts the power of all nodes at once, if possible while one of them syncs a file.
-func (w *simulation) cutPower(ctx context.Context, nodes []string, r *rand.Rand) error {
+func (sim *simulation) cutPower(ctx context.Context, nodes []string, r *rand.Rand) error {
 	kept := min(max(r.IntN(141)-20, 0), 100) // often nothing, and often everything but the acknowledgment
 	writer := nodes[r.IntN(len(nodes))]
-	if w.disks == nil {
-		w.awaitTornWrite(writer, kept, r)
-	} else if err := w.awaitSync(writer, r); err != nil {
+	if sim.disks == nil {
+		sim.awaitTornWrite(writer, kept, r)
+	} else if err := sim.awaitSync(writer, r); err != nil {
 		return err
 	}
-	return w.c.CutPower(ctx, kept, r, nodes...)
+	return sim.c.CutPower(ctx, kept, r, nodes...)
 }
 
 // awaitSync stops a node in one of its next syncs, unless it makes too few.
-func (w *simulation) awaitSync(name string, r *rand.Rand) error {
-	machine := w.c.Machines.Of(name)
+func (sim *simulation) awaitSync(name string, r *rand.Rand) error {
+	machine := sim.c.Machines.Of(name)
 	dir, err := filepath.EvalSymlinks(string(machine.Dir))
 	if err != nil {
 		return err
@@ -86,60 +87,60 @@ func (w *simulation) awaitSync(name string, r *rand.Rand) error {
 	if trap.raftLog {
 		timeout = raftSyncTimeout
 	}
-	w.syncTraps[name] = trap
-	defer delete(w.syncTraps, name)
+	sim.syncTraps[name] = trap
+	defer delete(sim.syncTraps, name)
 	select {
 	case file := <-trap.fired:
 		if file == "." {
 			file = "the node's directory"
 		}
-		w.logFault(name, "the power fails during a sync of "+file)
+		sim.logFault(name, "the power fails during a sync of "+file)
 	case <-time.After(timeout):
 	}
 	return nil
 }
 
 // awaitTornWrite stops a node in the next transaction of its Raft log, unless it makes none.
-func (w *simulation) awaitTornWrite(name string, kept int, r *rand.Rand) {
+func (sim *simulation) awaitTornWrite(name string, kept int, r *rand.Rand) {
 	select {
-	case <-w.c.Machines.TearWrite(name, kept, r):
-		w.logFault(name, "the power fails during a write of raft/raft.db")
+	case <-sim.c.Machines.TearWrite(name, kept, r):
+		sim.logFault(name, "the power fails during a write of raft/raft.db")
 	case <-time.After(raftSyncTimeout):
 	}
-	w.c.Machines.Disarm(name)
+	sim.c.Machines.Disarm(name)
 }
 
 // crashed is called at the moment at which a node is killed or loses power. It writes what is left of the node's
 // files to the directory of its next process.
-func (w *simulation) crashed(c nodetest.Crash) (err error) {
-	w.mu.Lock()
-	w.crashes[c.Node]++
-	w.mu.Unlock()
+func (sim *simulation) crashed(c nodetest.Crash) (err error) {
+	sim.mu.Lock()
+	sim.crashes[c.Node]++
+	sim.mu.Unlock()
 	text := "the process dies"
 	if c.PowerLost {
 		text = "the power is off"
 	}
 	var dropped []string
 	switch {
-	case w.disks == nil:
+	case sim.disks == nil:
 		err = c.CopyAll()
 	case c.PowerLost:
-		dropped, err = w.cutDiskPower(c)
+		dropped, err = sim.cutDiskPower(c)
 	default:
-		err = w.disks.Copy(string(c.To), string(c.From))
+		err = sim.disks.Copy(string(c.To), string(c.From))
 	}
 	if len(dropped) > 0 {
 		text += "; the disk loses " + strings.Join(dropped, ", ")
 	}
-	w.logFault(c.Node, text)
+	sim.logFault(c.Node, text)
 	return err
 }
 
-func (w *simulation) cutDiskPower(c nodetest.Crash) (dropped []string, err error) {
+func (sim *simulation) cutDiskPower(c nodetest.Crash) (dropped []string, err error) {
 	// The pid file belongs to the supervisor, which runs in this process and keeps its power.
 	pid, err := os.ReadFile(c.From.PID())
 	if errors.Is(err, fs.ErrNotExist) {
-		return w.disks.CutPower(string(c.To), string(c.From), c.Kept, c.Rand)
+		return sim.disks.CutPower(string(c.To), string(c.From), c.Kept, c.Rand)
 	}
 	if err != nil {
 		return nil, err
@@ -147,7 +148,7 @@ func (w *simulation) cutDiskPower(c nodetest.Crash) (dropped []string, err error
 	if err := os.Remove(c.From.PID()); err != nil {
 		return nil, err
 	}
-	dropped, err = w.disks.CutPower(string(c.To), string(c.From), c.Kept, c.Rand)
+	dropped, err = sim.disks.CutPower(string(c.To), string(c.From), c.Kept, c.Rand)
 	if err != nil {
 		return nil, err
 	}

@@ -90,20 +90,20 @@ func dateOf(e event) time.Time {
 const handoffLimit = 30 * time.Second
 
 // countRaces returns how often each race occurred, and has an entry for those that did not.
-func (w *simulation) countRaces(requests []history.Entry, faults []chaos.Applied) map[string]int {
+func (sim *simulation) countRaces(requests []history.Entry, faults []chaos.Applied) map[string]int {
 	sent := map[[2]string][]logLine{} // by key and Region
 	for _, r := range requests {
 		if r.Operation != "DescribeKey" {
 			place := [2]string{r.Request.Key, r.Region}
-			sent[place] = append(sent[place], logLine{at: w.began.Add(time.Duration(r.Start))})
+			sent[place] = append(sent[place], logLine{at: sim.began.Add(time.Duration(r.Start))})
 		}
 	}
-	losses := w.leaderLosses()
-	steps := handoffSteps(w.events)
+	losses := sim.leaderLosses()
+	steps := handoffSteps(sim.events)
 	for _, stage := range stages {
 		steps = append(steps, handoffStep{name: stage.name})
 	}
-	races := map[string]int{"ReplicateKey returns before its replica exists": w.countLateReplicas(requests)}
+	races := map[string]int{"ReplicateKey returns before its replica exists": sim.countLateReplicas(requests)}
 	for _, s := range steps {
 		prefix := "handoff step " + s.name + ": "
 		during := []period{s.period}
@@ -111,18 +111,18 @@ func (w *simulation) countRaces(requests []history.Entry, faults []chaos.Applied
 		races[prefix+"request to the new primary"] += countWithin(sent[[2]string{s.key, s.to}], during)
 		races[prefix+"old primary loses its leader"] += countWithin(losses[s.from], during)
 		races[prefix+"new primary loses its leader"] += countWithin(losses[s.to], during)
-		races[prefix+"partition beyond the time limit"] += w.countLongPartitions(s, faults)
+		races[prefix+"partition beyond the time limit"] += sim.countLongPartitions(s, faults)
 	}
 	return races
 }
 
 // countLongPartitions counts the partitions between a step's Regions during which it exceeded the time limit.
-func (w *simulation) countLongPartitions(s handoffStep, faults []chaos.Applied) (n int) {
+func (sim *simulation) countLongPartitions(s handoffStep, faults []chaos.Applied) (n int) {
 	between := slices.DeleteFunc(slices.Clone(faults), func(a chaos.Applied) bool {
 		return slices.ContainsFunc(a.Fault.Places, func(place string) bool { return place != s.from && place != s.to })
 	})
 	expired := s.ages[0] < handoffLimit && s.ages[1] >= handoffLimit
-	for _, p := range w.faultPeriods(between, chaos.Cut, chaos.Isolate) {
+	for _, p := range sim.faultPeriods(between, chaos.Cut, chaos.Isolate) {
 		if expired && p.begin.Before(s.end) && p.end.After(s.begin) {
 			n++
 		}
@@ -131,10 +131,10 @@ func (w *simulation) countLongPartitions(s handoffStep, faults []chaos.Applied) 
 }
 
 // leaderLosses returns the moments at which a leader crashed or stepped down, by Region.
-func (w *simulation) leaderLosses() map[string][]logLine {
+func (sim *simulation) leaderLosses() map[string][]logLine {
 	losses := map[string][]logLine{}
 	leading := map[string]bool{} // by node
-	for _, l := range w.log.lines {
+	for _, l := range sim.log.lines {
 		switch {
 		case strings.Contains(l.text, "msg=leading "):
 			leading[l.node] = true
@@ -150,14 +150,15 @@ func (w *simulation) leaderLosses() map[string][]logLine {
 var leaderLossText = regexp.MustCompile(`no longer leading|the process dies|the power is off`)
 
 // countLateReplicas counts the successful ReplicateKey requests during which no replica of the key was created.
-func (w *simulation) countLateReplicas(requests []history.Entry) (n int) {
+func (sim *simulation) countLateReplicas(requests []history.Entry) (n int) {
 	for _, r := range requests {
 		createsReplica := func(e event) bool {
-			at := e.at.Sub(w.began).Milliseconds()
+			at := e.at.Sub(sim.began).Milliseconds()
 			during := at >= r.Start/1e6 && at <= r.End/1e6
 			return logevent.Type(e.Type) == logevent.ReplicaCreated && e.Key == r.Request.Key && during
 		}
-		if r.Operation == "ReplicateKey" && r.Outcome == history.OK && !slices.ContainsFunc(w.events, createsReplica) {
+		replicated := r.Operation == "ReplicateKey" && r.Outcome == history.OK
+		if replicated && !slices.ContainsFunc(sim.events, createsReplica) {
 			n++
 		}
 	}

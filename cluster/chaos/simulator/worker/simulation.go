@@ -93,17 +93,17 @@ func newSimulation(t *testing.T, dir string, job simulator.Job) *simulation {
 // play starts the simulated cluster, and runs the trial's workload and faults. The result has the
 // checkers' verdicts and counts the rare situations that occurred. For an invalid trial, it has only
 // Rejected.
-func (w *simulation) play() *simulator.Result {
-	trial := w.job.Trial
+func (sim *simulation) play() *simulator.Result {
+	trial := sim.job.Trial
 	schedule, err := trial.Schedule()
 	if err != nil {
 		return &simulator.Result{Rejected: err.Error()}
 	}
-	if err := w.start(); err != nil {
+	if err := sim.start(); err != nil {
 		return &simulator.Result{Rejected: err.Error()}
 	}
-	w.began = time.Now()
-	report, err := chaos.Run(w.load, w.c.Cluster.Cluster, chaos.Options{
+	sim.began = time.Now()
+	report, err := chaos.Run(sim.load, sim.c.Cluster.Cluster, chaos.Options{
 		Seed:          trial.Seed,
 		For:           time.Duration(trial.For),
 		Clients:       trial.Clients,
@@ -112,75 +112,75 @@ func (w *simulation) play() *simulator.Result {
 		FamiliesOnly:  trial.FamiliesOnly,
 		Operations:    trial.Operations,
 		Requests:      trial.Requests,
-		Transport:     w.writes.Wrap,
+		Transport:     sim.writes.Wrap,
 		Schedule:      schedule,
 		Generated:     !trial.UserSchedule,
 		Lag:           trial.Lag,
 		FakeLostWrite: trial.FakeLostWrite,
-		History:       filepath.Join(w.dir, simulator.RecordingFile),
-		Version:       w.job.Version,
-		Hardware:      w.breakAtWrite, // injects power, disk and clock faults
-		BeforeHeal:    w.c.EndCrashes,
+		History:       filepath.Join(sim.dir, simulator.RecordingFile),
+		Version:       sim.job.Version,
+		Hardware:      sim.breakAtWrite, // injects power, disk and clock faults
+		BeforeHeal:    sim.c.EndCrashes,
 	})
 	if errors.Is(err, operate.ErrUsage) {
 		return &simulator.Result{Rejected: strings.TrimPrefix(err.Error(), operate.ErrUsage.Error()+": ")}
 	}
 	if err != nil {
-		w.t.Fatal(cmp.Or(w.exits.Violation, err.Error()))
+		sim.t.Fatal(cmp.Or(sim.exits.Violation, err.Error()))
 	}
 	// The checker "logs" compares each node's event log with its state. Package chaos reads both from real
 	// files, which simulated nodes lack, so replace its verdict.
 	logs := slices.IndexFunc(report.Verdicts, func(v clients.Verdict) bool { return v.Checker == "logs" })
-	report.Verdicts[logs] = w.verifyStates(report.Faults)
+	report.Verdicts[logs] = sim.verifyStates(report.Faults)
 	if trial.Tuning.Limits.BarrierTimeout > 0 { // reads then fail during an election
 		isLoop := func(v clients.Verdict) bool { return v.Checker == "decrypt loop" }
 		report.Verdicts = slices.DeleteFunc(report.Verdicts, isLoop)
 	}
-	w.checkMaterials(report.Verdicts)
-	report.Verdicts = clients.Join(report.Verdicts, w.checkEffects(report))
+	sim.checkMaterials(report.Verdicts)
+	report.Verdicts = clients.Join(report.Verdicts, sim.checkEffects(report))
 	// Fetch the Regions' events, in which countOverlaps finds the rare situations. After a violation the
 	// cluster may be unable to serve them, which is then no further error.
-	if err := w.readEvents(); err != nil && !report.Violated() {
-		w.t.Error(err)
+	if err := sim.readEvents(); err != nil && !report.Violated() {
+		sim.t.Error(err)
 	}
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.countOverlaps(report.Faults) // adds to w.situations
-	report.Verdicts = clients.Join(report.Verdicts, checkRegionTime(w.events, report.Faults, w.began), w.exits)
-	return &simulator.Result{Report: report, Situations: w.situations, ExitedAt: w.exitedAt}
+	sim.mu.Lock()
+	defer sim.mu.Unlock()
+	sim.countOverlaps(report.Faults) // adds to sim.situations
+	report.Verdicts = clients.Join(report.Verdicts, checkRegionTime(sim.events, report.Faults, sim.began), sim.exits)
+	return &simulator.Result{Report: report, Situations: sim.situations, ExitedAt: sim.exitedAt}
 }
 
-func (w *simulation) clusterDir() layout.Dir { return layout.Dir(filepath.Join(w.dir, "cluster")) }
+func (sim *simulation) clusterDir() layout.Dir { return layout.Dir(filepath.Join(sim.dir, "cluster")) }
 
-func (w *simulation) start() error {
-	w.observeSyncs()
-	trial := w.job.Trial
+func (sim *simulation) start() error {
+	sim.observeSyncs()
+	trial := sim.job.Trial
 	options := bubbletest.Options{
 		Options:     operate.Options{Regions: trial.Regions, Nodes: trial.Nodes, Port: operate.DefaultPort},
-		DataDir:     string(w.clusterDir()),
+		DataDir:     string(sim.clusterDir()),
 		Crashable:   true,
 		Halt:        true,
-		Change:      w.configure,
-		Failed:      w.nodeFailed,
-		StartFailed: w.startFailed,
-		OnCrash:     w.crashed,
-		Log:         w.log.logger(),
+		Change:      sim.configure,
+		Failed:      sim.nodeFailed,
+		StartFailed: sim.startFailed,
+		OnCrash:     sim.crashed,
+		Log:         sim.log.logger(),
 	}
 	if trial.Tuning.TornWrites {
 		options.Crasher = bubbletest.NewCrasher(trial.Seed)
-		options.Crasher.OnCrash(w.countCrash)
+		options.Crasher.OnCrash(sim.countCrash)
 	}
 	// Invalid options are the user's mistake, but New would report them as a failure.
 	program := process.Program{Network: memnet.New().Host()}
-	_, err := operate.Prepare(filepath.Join(w.dir, "options"), options.Options, program, func(string, ...any) {})
+	_, err := operate.Prepare(filepath.Join(sim.dir, "options"), options.Options, program, func(string, ...any) {})
 	if err != nil {
 		return err
 	}
-	w.c = bubbletest.New(w.t, options)
+	sim.c = bubbletest.New(sim.t, options)
 	for _, region := range trial.Regions {
 		if trial.Tuning.ReadReplica {
-			if _, err := w.c.Add(w.load, region, true); err != nil {
-				w.t.Fatal(err)
+			if _, err := sim.c.Add(sim.load, region, true); err != nil {
+				sim.t.Fatal(err)
 			}
 		}
 	}
@@ -188,8 +188,8 @@ func (w *simulation) start() error {
 }
 
 // messageDelay returns the delay of a message between Regions, which is zero for all but one in fifty.
-func (w *simulation) messageDelay() time.Duration {
-	if longest := time.Duration(w.job.Trial.Tuning.Straggler); longest > 0 && rand.N(50) == 0 {
+func (sim *simulation) messageDelay() time.Duration {
+	if longest := time.Duration(sim.job.Trial.Tuning.Straggler); longest > 0 && rand.N(50) == 0 {
 		return rand.N(longest)
 	}
 	return 0
@@ -198,8 +198,8 @@ func (w *simulation) messageDelay() time.Duration {
 // configure prepares a simulated node that is about to start. It applies the test's Raft and storage
 // tuning, gives the node a clock that faults can skew, and hooks its writes to record them and to add
 // disk latency.
-func (w *simulation) configure(c *node.Config) {
-	tuning, name := w.job.Trial.Tuning, c.Node.Name
+func (sim *simulation) configure(c *node.Config) {
+	tuning, name := sim.job.Trial.Tuning, c.Node.Name
 	if n := tuning.SnapshotEvery; n > 0 {
 		c.Snapshots = raftlog.Snapshots{Threshold: n, Trailing: max(n/2, 1), Interval: time.Second}
 	}
@@ -208,14 +208,14 @@ func (w *simulation) configure(c *node.Config) {
 	c.Timeouts.Heartbeat = time.Duration(tuning.Election)
 	c.Timeouts.Election = time.Duration(tuning.Election)
 	c.Timeouts.Commit = time.Duration(tuning.Commit)
-	c.Wall = w.clockOf(name)
+	c.Wall = sim.clockOf(name)
 	c.SystemTime = time.Now // a skew does not affect signatures
-	w.processors.assign(name)
-	c.Machine.OnApply = w.observeApplies(c)
+	sim.processors.assign(name)
+	c.Machine.OnApply = sim.observeApplies(c)
 	nextHook := c.Machine.OnWrite
 	c.Machine.OnWrite = func(op string) {
 		if op == "restored" {
-			w.recordRestore(name)
+			sim.recordRestore(name)
 		}
 		if tuning.Disk > 0 && strings.HasPrefix(op, "write ") {
 			// The hook runs both before and after a write, so each call sleeps for half of a latency.
@@ -224,22 +224,22 @@ func (w *simulation) configure(c *node.Config) {
 		if tuning.Apply > 0 && op == "apply" {
 			time.Sleep(rand.N(time.Duration(tuning.Apply)))
 		}
-		if slow := w.slowDisks.of(name); slow != nil {
+		if slow := sim.slowDisks.of(name); slow != nil {
 			slow.wait(rand.N(slow.longest))
 		}
 		nextHook(op)
 	}
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.names[c.Node.ID] = name
-	w.names[c.Node.Internal] = name
-	w.names[c.Node.KMS] = name
-	w.exits.Checked++ // the verdict on unexpected exits reports how many node starts it covers
+	sim.mu.Lock()
+	defer sim.mu.Unlock()
+	sim.names[c.Node.ID] = name
+	sim.names[c.Node.Internal] = name
+	sim.names[c.Node.KMS] = name
+	sim.exits.Checked++ // the verdict on unexpected exits reports how many node starts it covers
 }
 
 // recordRestore notes that a node installs a snapshot, which is part of a rare situation.
-func (w *simulation) recordRestore(name string) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.restores = append(w.restores, logLine{at: time.Now(), node: name})
+func (sim *simulation) recordRestore(name string) {
+	sim.mu.Lock()
+	defer sim.mu.Unlock()
+	sim.restores = append(sim.restores, logLine{at: time.Now(), node: name})
 }

@@ -18,16 +18,16 @@ import (
 
 // verifyStates replays each node's event log, and compares the result with its state and with the other
 // nodes at the same position.
-func (w *simulation) verifyStates(faults []chaos.Applied) clients.Verdict {
+func (sim *simulation) verifyStates(faults []chaos.Applied) clients.Verdict {
 	v := clients.Verdict{Checker: "logs", Unit: "records"}
-	file, err := layout.ReadCluster(w.c.Dir)
+	file, err := layout.ReadCluster(sim.c.Dir)
 	if err != nil {
 		v.Undecided = err.Error()
 		return v
 	}
 	digests := map[string]string{} // by Region and position
 	for _, name := range file.Nodes() {
-		disk, dir := w.c.Machines.State(name)
+		disk, dir := sim.c.Machines.State(name)
 		place := keyengine.Place{Partition: arn.PartitionOf(layout.RegionOf(name)), Region: layout.RegionOf(name)}
 		found, err := statedb.Verify(disk, dir, region.Domain{Place: place}, nil)
 		// A restore must not bring back material that was deleted after the backup, although the key still lists it.

@@ -19,19 +19,19 @@ type Index struct {
 }
 
 // Region returns the part of the index for the named Region, which it adds if necessary.
-func (x *Index) Region(name string) *Region {
-	if x.Regions == nil {
-		x.Regions = map[string]*Region{}
+func (ix *Index) Region(name string) *Region {
+	if ix.Regions == nil {
+		ix.Regions = map[string]*Region{}
 	}
-	if x.Regions[name] == nil {
-		x.Regions[name] = &Region{
+	if ix.Regions[name] == nil {
+		ix.Regions[name] = &Region{
 			wanted:     map[string]bool{},
 			firstWrite: math.MaxInt64,
 			lowest:     math.MaxUint64,
 			startedAt:  math.MaxInt64,
 		}
 	}
-	return x.Regions[name]
+	return ix.Regions[name]
 }
 
 // A Region is the part of an [Index] for one Region.

@@ -199,19 +199,19 @@ type expander struct {
 }
 
 // resolveEnd returns the distinct Regions and nodes of an end.
-func (x *expander) resolveEnd(ctx context.Context, end string) (places []string, _ error) {
+func (e *expander) resolveEnd(ctx context.Context, end string) (places []string, _ error) {
 	for _, member := range Members(end) {
-		nodes, err := x.resolve(ctx, member)
+		nodes, err := e.resolve(ctx, member)
 		if err != nil {
 			return nil, err
 		}
 		named := nodes
 		switch {
 		case FormOf(member) == Region:
-			x.nodes[member] = nodes
+			e.nodes[member] = nodes
 			named = []string{member}
 		case noderole.Of(member) != "":
-			x.roles[member] = nodes
+			e.roles[member] = nodes
 		}
 		for _, place := range named {
 			if !slices.Contains(places, place) {
@@ -223,15 +223,15 @@ func (x *expander) resolveEnd(ctx context.Context, end string) (places []string,
 }
 
 // links returns the links between two resolved ends of a fault with a list.
-func (x *expander) links(from, to []string) (links []Link, _ error) {
+func (e *expander) links(from, to []string) (links []Link, _ error) {
 	if err := checkDisjoint(from, to); err != nil {
 		return nil, err
 	}
-	sources, err := x.without(from, to)
+	sources, err := e.without(from, to)
 	if err != nil {
 		return nil, err
 	}
-	targets, err := x.without(to, from)
+	targets, err := e.without(to, from)
 	if err != nil {
 		return nil, err
 	}
@@ -249,9 +249,9 @@ func (x *expander) links(from, to []string) (links []Link, _ error) {
 
 // without returns the places of an end that do not overlap each other or the other end. A Region absorbs its nodes at
 // the same end, and is replaced by the rest of its nodes if the other end has any.
-func (x *expander) without(end, other []string) (places []string, _ error) {
+func (e *expander) without(end, other []string) (places []string, _ error) {
 	for _, place := range end {
-		nodes, isRegion := x.nodes[place]
+		nodes, isRegion := e.nodes[place]
 		rest := slices.DeleteFunc(slices.Clone(nodes), func(node string) bool { return slices.Contains(other, node) })
 		switch {
 		case !isRegion && slices.Contains(end, layout.RegionOf(place)):

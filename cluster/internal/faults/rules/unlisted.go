@@ -22,28 +22,28 @@ type unlistedFailure struct {
 }
 
 // Append adds a request that ended after the entry of the [Log] whose Seq is after.
-func (s *UnlistedFailures) Append(call Call, after uint64) {
+func (f *UnlistedFailures) Append(call Call, after uint64) {
 	const limit = 100
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if len(s.latest) == limit {
-		s.latest = slices.Delete(s.latest, 0, 1)
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if len(f.latest) == limit {
+		f.latest = slices.Delete(f.latest, 0, 1)
 	}
-	s.latest = append(s.latest, unlistedFailure{call, after})
+	f.latest = append(f.latest, unlistedFailure{call, after})
 }
 
 // Clear removes all requests.
-func (s *UnlistedFailures) Clear() {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.latest = nil
+func (f *UnlistedFailures) Clear() {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.latest = nil
 }
 
 // Merge returns the entries of a [Log] and the unlisted failures, whose Seq is 0, in order of completion.
-func (s *UnlistedFailures) Merge(calls []Call) (merged []Call) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for _, d := range s.latest {
+func (f *UnlistedFailures) Merge(calls []Call) (merged []Call) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for _, d := range f.latest {
 		for len(calls) > 0 && calls[0].Seq <= d.after {
 			merged = append(merged, calls[0])
 			calls = calls[1:]

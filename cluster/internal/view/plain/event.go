@@ -22,26 +22,26 @@ const maxPendingReplicas = 10000
 // Event returns a sentence that describes e, or "" for internal events such as acknowledgments. If e
 // completes a replica, Event also points e.From at the event that requested the replica. The caller
 // must replace the placeholder {key} with the key's display name.
-func (t *Narrator) Event(e *timeline.Entry) string {
+func (n *Narrator) Event(e *timeline.Entry) string {
 	data := logevent.Decode(&e.Event)
 	local, peer := e.Region, data.Region
 	switch data.Type {
 	case logevent.ReplicaAdded:
-		t.addPending(e, peer) // remembered until the ReplicaCompleted event in peer
+		n.addPending(e, peer) // remembered until the ReplicaCompleted event in peer
 		return fmt.Sprintf("%s began to replicate {key} to %s", local, peer)
 	case logevent.ReplicaCreated:
-		t.rememberRecord(e, data.Record)
+		n.rememberRecord(e, data.Record)
 		if data.Record != nil && data.Record.Primary != local {
 			return fmt.Sprintf("The replica of {key} is Creating in %s", local)
 		}
 	case logevent.ReplicaCompleted:
-		if record := t.records[keyInRegion(e)]; record != nil && record.Primary == local {
+		if record := n.records[keyInRegion(e)]; record != nil && record.Primary == local {
 			return fmt.Sprintf("The primary of {key} was rebuilt in %s", local)
 		}
 		replica := [2]string{e.Key, e.Region}
-		if request, ok := t.pending[replica]; ok {
+		if request, ok := n.pending[replica]; ok {
 			e.From = &request
-			delete(t.pending, replica)
+			delete(n.pending, replica)
 		}
 		return fmt.Sprintf("The replica of {key} was created in %s", local)
 	case logevent.HandoffBegun:
@@ -69,12 +69,12 @@ func (t *Narrator) Event(e *timeline.Entry) string {
 	return strings.ReplaceAll(sentences[data.Type], "{here}", local)
 }
 
-func (t *Narrator) addPending(e *timeline.Entry, to string) {
-	if t.pending == nil || len(t.pending) > maxPendingReplicas {
-		t.pending = map[[2]string]timeline.Origin{}
+func (n *Narrator) addPending(e *timeline.Entry, to string) {
+	if n.pending == nil || len(n.pending) > maxPendingReplicas {
+		n.pending = map[[2]string]timeline.Origin{}
 	}
 	request := timeline.Origin{Region: e.Region, Message: "ReplicateKey", Seq: e.Seq, I: e.I, Time: e.Time}
-	t.pending[[2]string{e.Key, to}] = request
+	n.pending[[2]string{e.Key, to}] = request
 }
 
 // sentences maps event types to templates whose only parameters are the Region and the key.

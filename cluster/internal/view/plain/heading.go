@@ -20,7 +20,7 @@ import (
 //
 // Pass all of a Region's commands in log order: an update from another Region contains a whole key record,
 // so only a comparison with the previous one shows what changed.
-func (t *Narrator) Heading(events []timeline.Entry) (title, text string, observable bool) {
+func (n *Narrator) Heading(events []timeline.Entry) (title, text string, observable bool) {
 	var operation, argument, internal string
 	var changes []string
 	for i := range events {
@@ -29,7 +29,7 @@ func (t *Narrator) Heading(events []timeline.Entry) (title, text string, observa
 		operation = e.Operation
 		argument = cmp.Or(argument, requestArgument(&data))
 		internal = cmp.Or(internal, internalHeadings[data.Type])
-		for _, change := range t.observableChanges(e, &data) {
+		for _, change := range n.observableChanges(e, &data) {
 			title = cmp.Or(title, change)
 			if data.Reason != "" {
 				change += " (" + data.Reason + ")"
@@ -38,7 +38,7 @@ func (t *Narrator) Heading(events []timeline.Entry) (title, text string, observa
 				changes = append(changes, change)
 			}
 		}
-		t.rememberRecord(e, data.Record)
+		n.rememberRecord(e, data.Record)
 	}
 	if _, isRequest := kmsapi.Lookup(operation); isRequest {
 		return operation, escape.Line(strings.TrimSpace(operation + " " + argument)), true
@@ -51,14 +51,14 @@ func (t *Narrator) Heading(events []timeline.Entry) (title, text string, observa
 
 func keyInRegion(e *timeline.Entry) [3]string { return [3]string{e.Account, e.Key, e.Region} }
 
-func (t *Narrator) rememberRecord(e *timeline.Entry, record *logevent.Record) {
+func (n *Narrator) rememberRecord(e *timeline.Entry, record *logevent.Record) {
 	if record == nil || !record.Multi {
 		return
 	}
-	if t.records == nil {
-		t.records = map[[3]string]*logevent.Record{}
+	if n.records == nil {
+		n.records = map[[3]string]*logevent.Record{}
 	}
-	t.records[keyInRegion(e)] = record
+	n.records[keyInRegion(e)] = record
 }
 
 // requestArgument returns the words that follow the operation's name in a request's heading, if this event
@@ -82,14 +82,14 @@ func requestArgument(data *logevent.Data) string {
 
 // observableChanges describes what a client can observe of e. An event of an unknown type is not assumed to
 // be internal, and is described by its name.
-func (t *Narrator) observableChanges(e *timeline.Entry, data *logevent.Data) []string {
+func (n *Narrator) observableChanges(e *timeline.Entry, data *logevent.Data) []string {
 	// ReplicaReported usually changes nothing observable, but it also lists a fenced replica again.
 	if data.Type == logevent.RecordAccepted || data.Type == logevent.ReplicaReported {
-		return recordChanges(e.Region, t.records[keyInRegion(e)], data.Record)
+		return recordChanges(e.Region, n.records[keyInRegion(e)], data.Record)
 	}
 	if data.Type == logevent.ReplicaCreated || data.Type == logevent.ReplicaCompleted {
 		// A Region that has lost its log rebuilds a primary with the events that otherwise create a replica.
-		record := cmp.Or(data.Record, t.records[keyInRegion(e)])
+		record := cmp.Or(data.Record, n.records[keyInRegion(e)])
 		if record != nil && record.Primary == e.Region {
 			return []string{"primary is " + cmp.Or(data.State, keystate.Creating)}
 		}

@@ -230,13 +230,13 @@ func (s Stack) layOut(height int) figureView {
 	return figure
 }
 
-func (l Lane) layOut(x scale) laneView {
+func (l Lane) layOut(s scale) laneView {
 	const minWidth = 0.003 // keeps an instant visible
 	v := laneView{Name: l.Name, Start: percent(0)}
 	for _, in := range l.Intervals {
 		v.Bars = append(v.Bars, shape{
-			X:     percent(x.at(in.From)),
-			Width: percent(max(x.at(in.To)-x.at(in.From), minWidth)),
+			X:     percent(s.at(in.From)),
+			Width: percent(max(s.at(in.To)-s.at(in.From), minWidth)),
 			Text:  in.Tooltip,
 			Class: string(in.Status),
 		})
@@ -247,7 +247,7 @@ func (l Lane) layOut(x scale) laneView {
 	return v
 }
 
-func (p Plot) layOut(x scale, height int) panelView {
+func (p Plot) layOut(scale scale, height int) panelView {
 	_, y := p.scales()
 	v := panelView{Title: p.Y.Title, Top: titleHeight, Bottom: titleHeight + height, Area: height}
 	for _, t := range y.ticks {
@@ -259,7 +259,7 @@ func (p Plot) layOut(x scale, height int) panelView {
 		if s.Dots {
 			class += " dots"
 		}
-		v.Paths = append(v.Paths, shape{Text: s.Name, Class: class, Path: s.path(x, y), Dots: s.Dots})
+		v.Paths = append(v.Paths, shape{Text: s.Name, Class: class, Path: s.path(scale, y), Dots: s.Dots})
 	}
 	return v
 }

@@ -51,12 +51,12 @@ func newLine(width int) *line {
 }
 
 // put writes text starting at position x, extending the line if necessary.
-func (l *line) put(x int, text string, i style) {
+func (l *line) put(x int, text string, s style) {
 	for _, r := range text {
 		for x >= len(l.chars) {
 			l.chars, l.styles = append(l.chars, ' '), append(l.styles, plainStyle)
 		}
-		l.chars[x], l.styles[x] = r, i
+		l.chars[x], l.styles[x] = r, s
 		x++
 	}
 }

@@ -144,10 +144,10 @@ func (m *Merger) Waiting(region string) int {
 }
 
 // Next returns the next event in causal order. It returns false if no event is buffered or wait
-// mode p requires more input. A causal cycle, which valid logs never contain, is broken by
+// mode w requires more input. A causal cycle, which valid logs never contain, is broken by
 // returning the oldest event.
-func (m *Merger) Next(p WaitMode) (Entry, bool) {
-	name, ok := m.choose(p)
+func (m *Merger) Next(w WaitMode) (Entry, bool) {
+	name, ok := m.choose(w)
 	if !ok {
 		return Entry{}, false
 	}
@@ -159,7 +159,7 @@ func (m *Merger) Next(p WaitMode) (Entry, bool) {
 }
 
 // choose returns the Region whose first buffered event should be merged next.
-func (m *Merger) choose(p WaitMode) (string, bool) {
+func (m *Merger) choose(w WaitMode) (string, bool) {
 	var first, blocked string
 	missing := false
 	for _, name := range m.names {
@@ -169,7 +169,7 @@ func (m *Merger) choose(p WaitMode) (string, bool) {
 			continue
 		}
 		best := &first
-		if p != WaitNone && m.awaitsCause(&q.events[0]) {
+		if w != WaitNone && m.awaitsCause(&q.events[0]) {
 			best = &blocked
 		} else if q.inCommand { // a command is atomic, so none of its effects may precede its last event
 			return name, true
@@ -179,7 +179,7 @@ func (m *Merger) choose(p WaitMode) (string, bool) {
 		}
 	}
 	switch {
-	case p == WaitAll && missing:
+	case w == WaitAll && missing:
 		return "", false
 	case first == "" && !missing:
 		first = blocked
@@ -187,14 +187,14 @@ func (m *Merger) choose(p WaitMode) (string, bool) {
 	return first, first != ""
 }
 
-// awaitsCause reports whether e was caused by a message whose sending event has not been merged yet
+// awaitsCause reports whether an item was caused by a message whose sending event has not been merged yet
 // but may still arrive.
-func (m *Merger) awaitsCause(e *item) bool {
-	msg, ok := received(&e.Event, &e.payload)
+func (m *Merger) awaitsCause(it *item) bool {
+	msg, ok := received(&it.Event, &it.payload)
 	if !ok {
-		return m.awaitsRecovery(e)
+		return m.awaitsRecovery(it)
 	}
-	if !m.continuesLife(msg.sender, m.knownLife(e.Region, msg.sender)) || m.haltsNext(msg.sender, msg.key) {
+	if !m.continuesLife(msg.sender, m.knownLife(it.Region, msg.sender)) || m.haltsNext(msg.sender, msg.key) {
 		return false
 	}
 	s := m.streams[stream{msg.sender, msg.key, msg.kind}]
@@ -203,17 +203,17 @@ func (m *Merger) awaitsCause(e *item) bool {
 
 // emit converts an event to an Entry: it links the event to its cause, advances the Region's vector
 // clock and remembers any message that the event sent.
-func (m *Merger) emit(q *queue, e *item) Entry {
-	entry := Entry{Event: e.Event, Text: summary(&e.Event, &e.payload), Hidden: e.Seq < m.From}
-	if region, ok := e.namesLifeOf(); ok {
-		q.lives[region] = e.payload.Life
+func (m *Merger) emit(q *queue, it *item) Entry {
+	entry := Entry{Event: it.Event, Text: summary(&it.Event, &it.payload), Hidden: it.Seq < m.From}
+	if region, ok := it.namesLifeOf(); ok {
+		q.lives[region] = it.payload.Life
 		entry.Hidden = entry.Hidden || m.HideLives
 	}
-	if msg, ok := e.recoveredRecord(); ok { // the Region can now send it again
+	if msg, ok := it.recoveredRecord(); ok { // the Region can now send it again
 		m.streamOf(msg).newest.raise(msg.version)
 	}
 
-	if msg, ok := received(&e.Event, &e.payload); ok {
+	if msg, ok := received(&it.Event, &it.payload); ok {
 		m.streamOf(msg).newestReceived.raise(msg.version)
 		entry.From = &Origin{Region: msg.sender, Message: msg.String()}
 		if s := m.find(msg); s != nil {
@@ -224,14 +224,14 @@ func (m *Merger) emit(q *queue, e *item) Entry {
 			}
 		}
 	}
-	m.materials.link(&entry, &e.payload)
+	m.materials.link(&entry, &it.payload)
 
 	if !entry.Hidden {
-		q.clock[e.Region]++
+		q.clock[it.Region]++
 	}
 	entry.Clock = maps.Clone(q.clock)
-	if msg, ok := sent(&e.Event, &e.payload); ok {
-		m.remember(msg, sentMessage{msg.version, Origin{e.Region, msg.String(), e.Seq, e.I, e.Time}, entry.Clock})
+	if msg, ok := sent(&it.Event, &it.payload); ok {
+		m.remember(msg, sentMessage{msg.version, Origin{it.Region, msg.String(), it.Seq, it.I, it.Time}, entry.Clock})
 	}
 	return entry
 }

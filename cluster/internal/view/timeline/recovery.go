@@ -35,41 +35,41 @@ func (m *Merger) haltsNext(region, key string) bool {
 	return len(events) > 0 && events[0].payload.Type == logevent.AlarmRaised && events[0].Key == key
 }
 
-// awaitsRecovery reports whether e is a step of a recovery whose cause in another Region may still arrive.
-func (m *Merger) awaitsRecovery(e *item) bool {
+// awaitsRecovery reports whether other is a step of a recovery whose cause in another Region may still arrive.
+func (m *Merger) awaitsRecovery(it *item) bool {
 	// A peer responds to the recovering Region only after it has seen the new life.
 	yetToRespond := func(peer string) bool {
-		if !m.continuesLife(peer, m.knownLife(e.Region, peer)) {
+		if !m.continuesLife(peer, m.knownLife(it.Region, peer)) {
 			return false
 		}
-		return m.knownLife(peer, e.Region) < m.knownLife(e.Region, e.Region)
+		return m.knownLife(peer, it.Region) < m.knownLife(it.Region, it.Region)
 	}
 
-	switch peer := e.payload.Region; e.payload.Type {
+	switch peer := it.payload.Region; it.payload.Type {
 	case logevent.PeerSeen:
-		return m.continuesLife(peer, e.payload.Life) && m.knownLife(peer, peer) < e.payload.Life
+		return m.continuesLife(peer, it.payload.Life) && m.knownLife(peer, peer) < it.payload.Life
 	case logevent.PeerHeard:
-		return !e.payload.Lost && yetToRespond(peer)
+		return !it.payload.Lost && yetToRespond(peer)
 	}
 
 	// The log does not say which peer returned a key record, but some peer must have received it first.
-	msg, ok := e.recoveredRecord()
+	msg, ok := it.recoveredRecord()
 	return ok && m.streamOf(msg).newestReceived.before(msg.version) && slices.ContainsFunc(m.names, yetToRespond)
 }
 
-// namesLifeOf returns the Region whose life e records, if any.
-func (e *item) namesLifeOf() (region string, ok bool) {
-	if e.payload.Type == logevent.LifeBegun {
-		return e.Region, true
+// namesLifeOf returns the Region whose life item records, if any.
+func (item *item) namesLifeOf() (region string, ok bool) {
+	if item.payload.Type == logevent.LifeBegun {
+		return item.Region, true
 	}
-	return e.payload.Region, e.payload.Type == logevent.PeerSeen
+	return item.payload.Region, item.payload.Type == logevent.PeerSeen
 }
 
-// recoveredRecord returns the key record that e gets back from a peer, if e's Region wrote it and then lost it.
-func (e *item) recoveredRecord() (message, bool) {
-	record := e.payload.Record
-	if record == nil || record.Writer != e.Region || !e.payload.Type.AppliesRemoteRecord() {
+// recoveredRecord returns the key record that item gets back from a peer, if item's Region wrote it and then lost it.
+func (item *item) recoveredRecord() (message, bool) {
+	record := item.payload.Record
+	if record == nil || record.Writer != item.Region || !item.payload.Type.AppliesRemoteRecord() {
 		return message{}, false
 	}
-	return message{e.Region, e.Key, "record", parse(record.Version)}, true
+	return message{item.Region, item.Key, "record", parse(record.Version)}, true
 }

@@ -30,16 +30,16 @@ func parse(s string) version {
 	return v
 }
 
-// before reports whether v is older than w.
-func (v version) before(w version) bool {
-	byGeneration := cmp.Or(cmp.Compare(v.gen, w.gen), cmp.Compare(v.by, w.by))
-	return cmp.Or(byGeneration, cmp.Compare(v.epoch, w.epoch), cmp.Compare(v.seq, w.seq)) < 0
+// before reports whether v is older than other.
+func (v version) before(other version) bool {
+	byGeneration := cmp.Or(cmp.Compare(v.gen, other.gen), cmp.Compare(v.by, other.by))
+	return cmp.Or(byGeneration, cmp.Compare(v.epoch, other.epoch), cmp.Compare(v.seq, other.seq)) < 0
 }
 
-// raise sets v to w if w is newer.
-func (v *version) raise(w version) {
-	if v.before(w) {
-		*v = w
+// raise sets v to other if other is newer.
+func (v *version) raise(other version) {
+	if v.before(other) {
+		*v = other
 	}
 }
 

@@ -17,10 +17,10 @@ import (
 type kmsAPI func(p *page, call world.Call) world.Response
 
 // clusterAPI sends requests to a cluster, past the console.
-func clusterAPI(w *live.Backend) kmsAPI {
+func clusterAPI(be *live.Backend) kmsAPI {
 	return func(p *page, call world.Call) world.Response {
 		call.Agent = world.ProbeAgent
-		response, err := w.Call(p.Context(), call)
+		response, err := be.Call(p.Context(), call)
 		if err != nil {
 			p.Fatal(err)
 		}

@@ -64,9 +64,9 @@ func TestDiagrams(t *testing.T) {
 }
 
 // checkBriefPicture checks that the diagram is brief, and has the response while the replica is Creating.
-func (p inspector) checkBriefPicture() {
-	p.Helper()
-	rows := value[[]string](p.page, `[...document.querySelectorAll('.diagram :is(.arrow, .commit)')]
+func (ins inspector) checkBriefPicture() {
+	ins.Helper()
+	rows := value[[]string](ins.page, `[...document.querySelectorAll('.diagram :is(.arrow, .commit)')]
 		.map((row) => [...row.querySelectorAll('text')].map((line) => line.textContent).join(' '))
 		.map((text) => text.replace(/^\+.*? m?s |(?<=commit) \d+|, (after|delayed) .*/g, ''))`)
 	want := []string{
@@ -79,25 +79,25 @@ func (p inspector) checkBriefPicture() {
 		"Raft commit replica is Enabled",
 	}
 	if !slices.Equal(rows, want) {
-		p.Errorf("the picture has the rows %q, want %q", rows, want)
+		ins.Errorf("the picture has the rows %q, want %q", rows, want)
 	}
 	const halfScreen = 450
-	if height := value[int](p.page, `document.querySelector('.diagram svg').clientHeight`); height > halfScreen {
-		p.Errorf("the picture is %d pixels high, want at most %d", height, halfScreen)
+	if height := value[int](ins.page, `document.querySelector('.diagram svg').clientHeight`); height > halfScreen {
+		ins.Errorf("the picture is %d pixels high, want at most %d", height, halfScreen)
 	}
 }
 
-func (p inspector) checkDiagramFitsPhone() {
-	p.Helper()
-	p.do("resize", chromedp.EmulateViewport(390, 900))
-	p.until("the diagram fits", `document.querySelector('.diagram svg').getBoundingClientRect().right <= 390`)
-	p.do("resize", chromedp.EmulateViewport(1440, 900))
+func (ins inspector) checkDiagramFitsPhone() {
+	ins.Helper()
+	ins.do("resize", chromedp.EmulateViewport(390, 900))
+	ins.until("the diagram fits", `document.querySelector('.diagram svg').getBoundingClientRect().right <= 390`)
+	ins.do("resize", chromedp.EmulateViewport(1440, 900))
 }
 
 // saveDiagram presses "Save as SVG", and checks that the file is styled XML that has the texts.
-func (p inspector) saveDiagram(name string, texts ...string) {
-	p.Helper()
-	file := value[string](p.page, `new Promise((resolve) => {
+func (ins inspector) saveDiagram(name string, texts ...string) {
+	ins.Helper()
+	file := value[string](ins.page, `new Promise((resolve) => {
 		URL.createObjectURL = (blob) => { resolve(blob.text()); return ''; };
 		HTMLAnchorElement.prototype.click = () => {};
 		document.querySelector('.diagram .save').click();
@@ -106,17 +106,17 @@ func (p inspector) saveDiagram(name string, texts ...string) {
 		XMLName xml.Name `xml:"http://www.w3.org/2000/svg svg"`
 	}
 	if err := xml.Unmarshal([]byte(file), &svg); err != nil {
-		p.Fatalf("%s: %v", name, err)
+		ins.Fatalf("%s: %v", name, err)
 	}
 	for _, text := range append(texts, `stroke="rgb(`) {
 		if !strings.Contains(file, text) {
-			p.Errorf("%s lacks %q", name, text)
+			ins.Errorf("%s lacks %q", name, text)
 		}
 	}
-	p.screenshot(name)
+	ins.screenshot(name)
 	if dir := os.Getenv("MERIDIAN_DIAGRAMS"); dir != "" {
 		if err := os.WriteFile(filepath.Join(dir, name+".svg"), []byte(file), 0o644); err != nil {
-			p.Fatal(err)
+			ins.Fatal(err)
 		}
 	}
 }

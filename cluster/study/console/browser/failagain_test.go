@@ -13,15 +13,15 @@ import (
 )
 
 // failAgain presses the button of the newest request with the given operation, and returns the rule's description.
-func (p inspector) failAgain(operation string) string {
-	p.Helper()
-	p.visit("keys", "Keys")
-	p.visit("requests?operation="+operation, "Requests")
-	p.submit("#view tbody tr:first-child .again")
-	p.waitText("#notice", "Add rule: r")
-	rule := "rule " + strings.TrimSuffix(strings.TrimPrefix(p.text("#notice"), "Add rule: "), "Dismiss")
-	p.waitText("#injected-faults", rule)
-	return p.text("#injected-faults")
+func (ins inspector) failAgain(operation string) string {
+	ins.Helper()
+	ins.visit("keys", "Keys")
+	ins.visit("requests?operation="+operation, "Requests")
+	ins.submit("#view tbody tr:first-child .again")
+	ins.waitText("#notice", "Add rule: r")
+	rule := "rule " + strings.TrimSuffix(strings.TrimPrefix(ins.text("#notice"), "Add rule: "), "Dismiss")
+	ins.waitText("#injected-faults", rule)
+	return ins.text("#injected-faults")
 }
 
 func TestFailAgainRepeatsAReEncrypt(t *testing.T) {

@@ -28,11 +28,11 @@ func nodeLabel(node string) string { return fmt.Sprintf(`#logs .node[data-node=%
 func logRow(node string) string { return fmt.Sprintf(`#logs .log[data-node=%q]`, node) }
 
 // drawnLeader waits until the picture shows a leader of the first Region, and returns its name.
-func (p inspector) drawnLeader() string {
-	p.Helper()
+func (ins inspector) drawnLeader() string {
+	ins.Helper()
 	leader := fmt.Sprintf(`document.querySelector('#logs [data-region=%q] .leads')?.dataset.node`, east)
-	p.until("a leader is drawn", leader)
-	return value[string](p.page, leader)
+	ins.until("a leader is drawn", leader)
+	return value[string](ins.page, leader)
 }
 
 // drawnEntry is what a cell shows. Name is set only for a request.
@@ -65,8 +65,8 @@ func reportedLog(t *testing.T, data layout.Dir, name string) (entries []drawnEnt
 }
 
 // compareLogs waits until the cells of the first Region equal its nodes' logs.
-func (p inspector) compareLogs(data layout.Dir) {
-	p.Helper()
+func (ins inspector) compareLogs(data layout.Dir) {
+	ins.Helper()
 	const cells = `[...document.querySelectorAll('%s .entry:not([data-stage=truncated])')].map((e) => ({
 		index: Number(e.dataset.index), term: Number(e.firstChild.textContent), stage: e.dataset.stage,
 		name: e.matches('.named') ? e.lastChild.firstChild.textContent.split(' ')[0] : '',
@@ -74,14 +74,14 @@ func (p inspector) compareLogs(data layout.Dir) {
 	deadline := time.Now().Add(waitTimeout)
 	for _, node := range []string{east + "/1", east + "/2", east + "/3"} {
 		for {
-			diff := cmp.Diff(reportedLog(p.T, data, node), value[[]drawnEntry](p.page, fmt.Sprintf(cells, logRow(node))))
+			diff := cmp.Diff(reportedLog(ins.T, data, node), value[[]drawnEntry](ins.page, fmt.Sprintf(cells, logRow(node))))
 			if diff == "" {
 				break
 			}
 			if time.Now().After(deadline) {
-				p.Fatalf("log of %s (-reported +drawn):\n%s", node, diff)
+				ins.Fatalf("log of %s (-reported +drawn):\n%s", node, diff)
 			}
-			value[bool](p.page, `new Promise((done) => setTimeout(done, 200, true))`)
+			value[bool](ins.page, `new Promise((done) => setTimeout(done, 200, true))`)
 		}
 	}
 }

@@ -16,9 +16,9 @@ import (
 func playButton(label string) string { return fmt.Sprintf(`#play [aria-label=%q] button`, label) }
 
 // namedArrows describes each labeled arrow by the cell that is drawn left of its dot, and the one that it points at.
-func (p inspector) namedArrows() []string {
-	p.Helper()
-	return value[[]string](p.page, `[...document.querySelectorAll('#logs .canvas .arrow.named')].map((arrow) => {
+func (ins inspector) namedArrows() []string {
+	ins.Helper()
+	return value[[]string](ins.page, `[...document.querySelectorAll('#logs .canvas .arrow.named')].map((arrow) => {
 		const shaft = arrow.querySelector('.shaft');
 		const at = (length) => shaft.getPointAtLength(length).matrixTransform(shaft.getScreenCTM());
 		const cellAt = (x, y) => [...document.querySelectorAll('#logs .log .entry')].find((cell) => {
@@ -32,11 +32,11 @@ func (p inspector) namedArrows() []string {
 	})`)
 }
 
-func (p inspector) waitForArrow(want string) {
-	p.Helper()
-	p.until("all messages are delivered", `!document.querySelector('#logs .sheet .pending')`)
-	if arrows := p.namedArrows(); !slices.Contains(arrows, want) {
-		p.Errorf("arrows:\n%s\nwant among them:\n%s", strings.Join(arrows, "\n"), want)
+func (ins inspector) waitForArrow(want string) {
+	ins.Helper()
+	ins.until("all messages are delivered", `!document.querySelector('#logs .sheet .pending')`)
+	if arrows := ins.namedArrows(); !slices.Contains(arrows, want) {
+		ins.Errorf("arrows:\n%s\nwant among them:\n%s", strings.Join(arrows, "\n"), want)
 	}
 }
 
@@ -58,47 +58,47 @@ func TestPlayOnRaftPage(t *testing.T) {
 }
 
 // playOneKey creates and replicates a key, kills the leader, moves the primary, and starts the killed node.
-func (p inspector) playOneKey(press func(selector string)) {
+func (ins inspector) playOneKey(press func(selector string)) {
 	press(playButton("Create key"))
-	p.waitText("#notice", "created key")
-	p.until("the key is only in "+east, fmt.Sprintf(
+	ins.waitText("#notice", "created key")
+	ins.until("the key is only in "+east, fmt.Sprintf(
 		`document.querySelector('#play .key > span').textContent === 'primary in %s'`, east,
 	))
-	key := value[string](p.page, `document.querySelector('#play .key select').selectedOptions[0].text`)
-	old := p.drawnLeader()
-	p.waitText(logRow(old), "CreateKey"+key)
+	key := value[string](ins.page, `document.querySelector('#play .key select').selectedOptions[0].text`)
+	old := ins.drawnLeader()
+	ins.waitText(logRow(old), "CreateKey"+key)
 
 	press(playButton("Replicate"))
-	p.waitText("#notice", "Replicate to "+west+": accepted")
-	p.waitText(logRow(west+"/1"), "replica is Enabled"+key)
-	p.waitForArrow(old + " ReplicateKey > NATS: key material > replica is Enabled")
+	ins.waitText("#notice", "Replicate to "+west+": accepted")
+	ins.waitText(logRow(west+"/1"), "replica is Enabled"+key)
+	ins.waitForArrow(old + " ReplicateKey > NATS: key material > replica is Enabled")
 
 	press(fmt.Sprintf(`#logs [aria-label="Kill %s"]`, old))
-	p.waitText(nodeLabel(old), "stopped")
-	successor := p.drawnLeader()
-	p.waitText(caption(east), "leads in term")
-	p.waitForArrow(old + " ReplicateKey > NATS: key material > replica is Enabled")
+	ins.waitText(nodeLabel(old), "stopped")
+	successor := ins.drawnLeader()
+	ins.waitText(caption(east), "leads in term")
+	ins.waitForArrow(old + " ReplicateKey > NATS: key material > replica is Enabled")
 
 	press(playButton("Move primary"))
-	p.waitText("#notice", "Move primary to "+west+": accepted")
-	p.waitText(logRow(successor), "is no longer Updating"+key)
-	p.waitText("#play .key", "replica in "+east+", primary in "+west)
-	p.waitForArrow(successor + " UpdatePrimaryRegion > NATS: key record > replica is Updating")
+	ins.waitText("#notice", "Move primary to "+west+": accepted")
+	ins.waitText(logRow(successor), "is no longer Updating"+key)
+	ins.waitText("#play .key", "replica in "+east+", primary in "+west)
+	ins.waitForArrow(successor + " UpdatePrimaryRegion > NATS: key record > replica is Updating")
 
 	press(fmt.Sprintf(`#logs [aria-label="Start %s"]`, old))
-	p.waitText(logRow(old), "is no longer Updating"+key)
+	ins.waitText(logRow(old), "is no longer Updating"+key)
 }
 
 // commitInSlowMotion checks the stages of a new entry. A busy machine may miss the first, in which it is appended.
-func (p inspector) commitInSlowMotion(address string) {
-	p.tab("#play .slow input")
-	p.press(" ")
-	p.waitText("#notice", "Slow motion: on")
-	p.waitText("#banner", fmt.Sprintf("delay %s <-> %[1]s latency 200ms", east))
-	leader := p.drawnLeader()
-	p.waitText(nodeLabel(leader), "Isolate")
+func (ins inspector) commitInSlowMotion(address string) {
+	ins.tab("#play .slow input")
+	ins.press(" ")
+	ins.waitText("#notice", "Slow motion: on")
+	ins.waitText("#banner", fmt.Sprintf("delay %s <-> %[1]s latency 200ms", east))
+	leader := ins.drawnLeader()
+	ins.waitText(nodeLabel(leader), "Isolate")
 
-	value[bool](p.page, fmt.Sprintf(`(() => {
+	value[bool](ins.page, fmt.Sprintf(`(() => {
 		const row = document.querySelector(%q), end = Number(row.lastChild.dataset.index);
 		globalThis.stages = new Set();
 		new MutationObserver(() => {
@@ -107,16 +107,16 @@ func (p inspector) commitInSlowMotion(address string) {
 		}).observe(row, { subtree: true, childList: true, attributes: true });
 		return true;
 	})()`, logRow(leader)))
-	p.click(playButton("Create key"))
-	p.until("the entry is applied", `stages.has('applied')`)
-	if diff := cmp.Diff([]string{"committed", "applied"}, value[[]string](p.page, `[...stages]`)); diff != "" {
-		p.Errorf("stages of the entry (-want +got):\n%s", diff)
+	ins.click(playButton("Create key"))
+	ins.until("the entry is applied", `stages.has('applied')`)
+	if diff := cmp.Diff([]string{"committed", "applied"}, value[[]string](ins.page, `[...stages]`)); diff != "" {
+		ins.Errorf("stages of the entry (-want +got):\n%s", diff)
 	}
 
-	p.click("#play .slow input")
-	p.waitText("#notice", "Slow motion: off")
-	if faults := string(control(p.T, address, "GET /faults")); strings.Contains(faults, "delay") {
-		p.Errorf("a delay remains: %s", faults)
+	ins.click("#play .slow input")
+	ins.waitText("#notice", "Slow motion: off")
+	if faults := string(control(ins.T, address, "GET /faults")); strings.Contains(faults, "delay") {
+		ins.Errorf("a delay remains: %s", faults)
 	}
 }
 

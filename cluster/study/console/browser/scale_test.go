@@ -15,18 +15,18 @@ import (
 )
 
 // createKeys creates n multi-Region keys, and replicates every tenth.
-func createKeys(t *testing.T, w *live.Backend, n int) []string {
+func createKeys(t *testing.T, be *live.Backend, n int) []string {
 	const clients = 50
 	ids := make([]string, n)
 	var wg sync.WaitGroup
 	for client := range clients {
 		wg.Go(func() {
 			for i := client; i < n; i += clients {
-				if ids[i] = create(t, w); i%10 > 0 {
+				if ids[i] = create(t, be); i%10 > 0 {
 					continue
 				}
 				input := fmt.Appendf(nil, `{"KeyId": %q, "ReplicaRegion": %q}`, ids[i], west)
-				if r, err := w.Call(t.Context(), world.Call{Region: east, Operation: "ReplicateKey", Input: input}); err != nil || r.Code != "" {
+				if r, err := be.Call(t.Context(), world.Call{Region: east, Operation: "ReplicateKey", Input: input}); err != nil || r.Code != "" {
 					t.Errorf("ReplicateKey: %v %s", err, r.Text)
 				}
 			}

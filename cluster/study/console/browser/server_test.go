@@ -125,7 +125,7 @@ const currentTab = "nav [aria-current]"
 
 // everyFault injects each kind of fault through the control API, finds it in the headline, on the
 // map and in the list, and removes it there.
-func (p inspector) everyFault(address, command string) {
+func (ins inspector) everyFault(address, command string) {
 	const between = `"a": "us-east-1", "b": "eu-west-1"`
 	faults := []struct{ kind, request, headline, mark string }{
 		{"partition", `POST /faults {"kind": "partition", ` + between + `}`, "are partitioned", "partition"},
@@ -145,19 +145,19 @@ func (p inspector) everyFault(address, command string) {
 		if f.kind == "paused" && command == "serve" {
 			continue // its nodes are not processes
 		}
-		control(p.T, address, f.request)
-		p.waitText("#sentence", f.headline)
-		p.until("the map shows "+f.mark, fmt.Sprintf(
+		control(ins.T, address, f.request)
+		ins.waitText("#sentence", f.headline)
+		ins.until("the map shows "+f.mark, fmt.Sprintf(
 			`[...document.querySelectorAll('.map li p, .regions .mark')].some((e) => e.textContent.includes(%q))`, f.mark,
 		))
 		if f.mark == "outage rule" {
-			p.audit("outage")
+			ins.audit("outage")
 		}
-		p.submit(fmt.Sprintf(`#injected-faults [data-kind=%q] button`, f.kind))
-		p.waitText("#sentence", "All Regions are in sync.")
+		ins.submit(fmt.Sprintf(`#injected-faults [data-kind=%q] button`, f.kind))
+		ins.waitText("#sentence", "All Regions are in sync.")
 		var left struct{ Faults []json.RawMessage }
-		if err := json.Unmarshal(control(p.T, address, "GET /faults"), &left); err != nil || len(left.Faults) > 0 {
-			p.Fatalf("after removing the %s fault: %s %v", f.kind, left.Faults, err)
+		if err := json.Unmarshal(control(ins.T, address, "GET /faults"), &left); err != nil || len(left.Faults) > 0 {
+			ins.Fatalf("after removing the %s fault: %s %v", f.kind, left.Faults, err)
 		}
 	}
 }

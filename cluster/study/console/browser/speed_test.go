@@ -61,8 +61,8 @@ func TestSpeed(t *testing.T) {
 	g.Wait()
 }
 
-func create(t *testing.T, w *live.Backend) string {
-	a, err := w.Call(t.Context(), world.Call{Region: east, Operation: "CreateKey", Input: json.RawMessage(`{"MultiRegion":true}`)})
+func create(t *testing.T, be *live.Backend) string {
+	a, err := be.Call(t.Context(), world.Call{Region: east, Operation: "CreateKey", Input: json.RawMessage(`{"MultiRegion":true}`)})
 	var created struct{ KeyMetadata struct{ KeyId string } }
 	if err != nil || json.Unmarshal(a.Output, &created) != nil {
 		t.Errorf("CreateKey = %s, %v; want a key's metadata", a.Text, err)

@@ -51,11 +51,11 @@ func (p *page) wantNoText(selector, text string) {
 	}
 }
 
-func (p inspector) replicatedKey(address string) string {
-	p.Helper()
-	key := p.createKey()
-	p.kms("ReplicateKey", map[string]any{"KeyId": key, "ReplicaRegion": west}, nil)
-	control(p.T, address, "POST /converge")
+func (ins inspector) replicatedKey(address string) string {
+	ins.Helper()
+	key := ins.createKey()
+	ins.kms("ReplicateKey", map[string]any{"KeyId": key, "ReplicaRegion": west}, nil)
+	control(ins.T, address, "POST /converge")
 	return key
 }
 
@@ -240,9 +240,9 @@ const diagramText = `[...document.querySelectorAll('.diagram text')]
 	.sort((a, b) => a.getAttribute('y') - b.getAttribute('y')).map((e) => e.textContent).join(' ')`
 
 // waitDiagram waits until the diagram has the texts, each below the previous one.
-func (p inspector) waitDiagram(texts ...string) {
-	p.Helper()
-	p.until(fmt.Sprintf("the diagram has %q", texts), fmt.Sprintf("new RegExp(%q).test(%s)", strings.Join(texts, ".*"), diagramText))
+func (ins inspector) waitDiagram(texts ...string) {
+	ins.Helper()
+	ins.until(fmt.Sprintf("the diagram has %q", texts), fmt.Sprintf("new RegExp(%q).test(%s)", strings.Join(texts, ".*"), diagramText))
 }
 
 func TestDiagramHasFaultsAndOtherChanges(t *testing.T) {

@@ -19,15 +19,15 @@ const (
 )
 
 // kmsIn sends a KMS request to a Region, and returns the request's ID.
-func (p inspector) kmsIn(region, operation string, in map[string]any, out any) string {
-	p.Helper()
+func (ins inspector) kmsIn(region, operation string, in map[string]any, out any) string {
+	ins.Helper()
 	exchange := struct {
 		Output    any
 		RequestID string
 	}{Output: out}
-	text := p.post("try", map[string]any{"region": region, "call": operation, "input": in})
+	text := ins.post("try", map[string]any{"region": region, "call": operation, "input": in})
 	if err := json.Unmarshal(text, &exchange); err != nil {
-		p.Fatal(err)
+		ins.Fatal(err)
 	}
 	return exchange.RequestID
 }

@@ -92,18 +92,18 @@ func (h *Handler) copySession(ctx context.Context, body io.Reader) (copyResult, 
 }
 
 // position says where the click with index i is in the session.
-func (q *copyRequest) position(i int) string {
-	if i == len(q.Clicks) {
+func (r *copyRequest) position(i int) string {
+	if i == len(r.Clicks) {
 		return "after your last action"
 	}
-	if request := q.Clicks[i].Request; request != nil {
+	if request := r.Clicks[i].Request; request != nil {
 		return fmt.Sprintf("at your %s in %s", request.Call, request.At[0])
 	}
 	return "where you injected or removed a fault"
 }
 
 // rejection names the step at which a trial run failed.
-func (q *copyRequest) rejection(report *scenario.Report, stepAt map[int]step) string {
+func (r *copyRequest) rejection(report *scenario.Report, stepAt map[int]step) string {
 	i := slices.IndexFunc(report.Steps, func(s scenario.Step) bool { return !s.OK })
 	if i < 0 || report.Steps[i].Got == "" {
 		return "The simulator cannot run these actions: " + report.Reason + "."
@@ -111,7 +111,7 @@ func (q *copyRequest) rejection(report *scenario.Report, stepAt map[int]step) st
 	failed := report.Steps[i]
 	const format = "In the simulator, the step `%s` fails %s. It got: %s. " +
 		"The session depends on timing, or on a change that the map did not make."
-	return fmt.Sprintf(format, failed.Text, q.position(stepAt[failed.Line].click), strings.TrimSuffix(failed.Got, "."))
+	return fmt.Sprintf(format, failed.Text, r.position(stepAt[failed.Line].click), strings.TrimSuffix(failed.Got, "."))
 }
 
 // scenario returns the steps as a scenario for a cluster like o, and the step of each of its lines.
@@ -175,32 +175,32 @@ type pacedBackend struct {
 }
 
 // wait ends early if ctx is done, which the caller's next call reports.
-func (w pacedBackend) wait(ctx context.Context) {
-	for end := w.Now() + w.pause; w.Now() < end; {
-		if w.RunInterval(ctx) != nil {
+func (b pacedBackend) wait(ctx context.Context) {
+	for end := b.Now() + b.pause; b.Now() < end; {
+		if b.RunInterval(ctx) != nil {
 			return
 		}
 	}
 }
 
-func (w pacedBackend) Call(ctx context.Context, c world.Call) (world.Response, error) {
+func (b pacedBackend) Call(ctx context.Context, c world.Call) (world.Response, error) {
 	if c.Agent != world.ProbeAgent {
-		w.wait(ctx)
+		b.wait(ctx)
 	}
-	return w.Backend.Call(ctx, c)
+	return b.Backend.Call(ctx, c)
 }
 
-func (w pacedBackend) Fault(ctx context.Context, f world.Fault) error {
-	w.wait(ctx)
-	if f.Kind == world.Drop && f.P < 1 && w.lossDelay > 0 {
+func (b pacedBackend) Fault(ctx context.Context, f world.Fault) error {
+	b.wait(ctx)
+	if f.Kind == world.Drop && f.P < 1 && b.lossDelay > 0 {
 		f.Kind = world.Delay
-		f.Latency = w.lossDelay
+		f.Latency = b.lossDelay
 		f.P = 0
 	}
-	return w.Backend.Fault(ctx, f)
+	return b.Backend.Fault(ctx, f)
 }
 
-func (w pacedBackend) Act(ctx context.Context, act world.Act, targets ...string) error {
-	w.wait(ctx)
-	return w.Backend.Act(ctx, act, targets...)
+func (b pacedBackend) Act(ctx context.Context, act world.Act, targets ...string) error {
+	b.wait(ctx)
+	return b.Backend.Act(ctx, act, targets...)
 }

@@ -86,9 +86,9 @@ type outputLimit struct {
 	stop    context.CancelCauseFunc
 }
 
-func (w *outputLimit) Write(p []byte) (int, error) {
-	if w.written += len(p); w.written > maxDraftOutput {
-		w.stop(fmt.Errorf("the editor's output limit is %d MiB", maxDraftOutput>>20))
+func (l *outputLimit) Write(p []byte) (int, error) {
+	if l.written += len(p); l.written > maxDraftOutput {
+		l.stop(fmt.Errorf("the editor's output limit is %d MiB", maxDraftOutput>>20))
 	}
 	return len(p), nil
 }

@@ -80,7 +80,7 @@ type FaultRecorder interface {
 type BadRequestError string
 
 // Error implements error.
-func (u BadRequestError) Error() string { return string(u) }
+func (e BadRequestError) Error() string { return string(e) }
 
 // ErrorBody returns the response for an error of [Handler.Handle]. It has the code of a KMS request that was rejected.
 func ErrorBody(err error) map[string]string {

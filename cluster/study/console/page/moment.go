@@ -162,7 +162,9 @@ func (m *moment) setStatus(polls []poll, at int64, valid func(*poll) bool) {
 		return
 	}
 	for _, l := range before.status.PendingLinks {
-		same := func(x relay.Lag) bool { return x.From == l.From && x.To == l.To && x.PendingKeys == l.PendingKeys }
+		same := func(other relay.Lag) bool {
+			return other.From == l.From && other.To == l.To && other.PendingKeys == l.PendingKeys
+		}
 		if slices.ContainsFunc(after.status.PendingLinks, same) {
 			l.OldestMillis += max(0, at-before.until)
 			status.PendingLinks = append(status.PendingLinks, l)

@@ -176,13 +176,13 @@ func downNodes(o *observation) map[string]string {
 
 func (r *replay) endFaults(o *observation) {
 	for _, f := range slices.Clone(r.links) {
-		stays := slices.ContainsFunc(o.Faults, func(g fault.Rule) bool { return g.ID() == f.ID() })
+		stays := slices.ContainsFunc(o.Faults, func(rule fault.Rule) bool { return rule.ID() == f.ID() })
 		if stays || !slices.Contains(r.links, f) {
 			continue
 		}
 		r.addLinkStep(f, "heal", f.A, f.B)
-		r.links = slices.DeleteFunc(r.links, func(g fault.Rule) bool { // heal removes all faults with these ends
-			return (g.A == f.A && g.B == f.B) || (g.A == f.B && g.B == f.A)
+		r.links = slices.DeleteFunc(r.links, func(rule fault.Rule) bool { // heal removes all faults with these ends
+			return (rule.A == f.A && rule.B == f.B) || (rule.A == f.B && rule.B == f.A)
 		})
 	}
 
@@ -224,11 +224,11 @@ func (r *replay) beginFaults(o *observation) {
 	r.down = wanted
 }
 
-// addLinkStep adds a step that begins or ends the network fault f.
-func (r *replay) addLinkStep(f fault.Rule, words ...string) {
+// addLinkStep adds a step that begins or ends the network fault rule.
+func (r *replay) addLinkStep(rule fault.Rule, words ...string) {
 	r.add(faultStep(words...))
-	r.usesNodes = r.usesNodes || strings.Contains(f.A+f.B, "/")
-	if region := layout.RegionOf(f.A); region == layout.RegionOf(f.B) {
+	r.usesNodes = r.usesNodes || strings.Contains(rule.A+rule.B, "/")
+	if region := layout.RegionOf(rule.A); region == layout.RegionOf(rule.B) {
 		r.electing[region] = true
 	}
 }
@@ -317,8 +317,8 @@ func (r *replay) awaitReplication(o *observation) {
 		}
 		pending := slices.ContainsFunc(o.Pending, func(l [2]string) bool { return within(l[0], l[1]) })
 		// What gets past a partition of some nodes depends on which of them lead.
-		partitioned := slices.ContainsFunc(r.links, func(f fault.Rule) bool {
-			return f.Kind == fault.Partition && within(f.A, f.B)
+		partitioned := slices.ContainsFunc(r.links, func(rule fault.Rule) bool {
+			return rule.Kind == fault.Partition && within(rule.A, rule.B)
 		})
 		if len(replicas) > 0 && !pending && !partitioned {
 			r.add(caughtUpStep(r.variable(id), row.Primary, replicas))

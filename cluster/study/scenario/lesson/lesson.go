@@ -45,8 +45,8 @@ type Offer struct {
 type withoutLag struct{ world.Backend }
 
 // Offers lists the introductory lessons and then the other built-in scenarios by topic. It marks those that
-// backend w cannot run.
-func Offers(w world.Backend) (all []Offer, err error) {
+// backend b cannot run.
+func Offers(b world.Backend) (all []Offer, err error) {
 	library, err := scenario.Library()
 	if err != nil {
 		return nil, err
@@ -69,11 +69,11 @@ func Offers(w world.Backend) (all []Offer, err error) {
 				First:    parts[0].Text,
 				Narrated: s.Narrated,
 			}
-			if err := scenario.CheckBackend(s, w); err != nil {
+			if err := scenario.CheckBackend(s, b); err != nil {
 				fixable, _ := errors.AsType[errkind.Fixable](err)
 				offer.SkipReason = err.Error()
 				offer.Command = fixable.Command
-				offer.LagBlocks = scenario.CheckBackend(s, withoutLag{w}) == nil
+				offer.LagBlocks = scenario.CheckBackend(s, withoutLag{b}) == nil
 			}
 			all = append(all, offer)
 		}
@@ -110,10 +110,10 @@ type Lesson struct {
 	ShownAt []int64 `json:"shownAt,omitempty"`
 }
 
-// newLesson returns the state of a run on backend w before its first step.
-func newLesson(s *scenario.Scenario, w world.Backend) Lesson {
+// newLesson returns the state of a run on backend b before its first step.
+func newLesson(s *scenario.Scenario, b world.Backend) Lesson {
 	var logs []string
-	if showsLogs(s) && w.Supports(world.RaftLogs) == nil {
+	if showsLogs(s) && b.Supports(world.RaftLogs) == nil {
 		logs = s.Regions
 	}
 	return Lesson{
@@ -231,14 +231,14 @@ func (p *Player) stopAndWait() {
 	}
 }
 
-func (p *Player) run(ctx context.Context, s *scenario.Scenario, w world.Backend) {
+func (p *Player) run(ctx context.Context, s *scenario.Scenario, b world.Backend) {
 	defer close(p.done)
 	p.backendMu.Lock()
 	defer p.backendMu.Unlock()
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
-	r := scenario.RunInteractive(ctx, s, w, &audience{p, w, ctx, stop, strings.Split(s.Text, "\n")})
-	err := w.Close()
+	r := scenario.RunInteractive(ctx, s, b, &audience{p, b, ctx, stop, strings.Split(s.Text, "\n")})
+	err := b.Close()
 	p.update(func(l *Lesson) {
 		l.Playing = false
 		l.Waiting = false

@@ -7,8 +7,8 @@ import (
 )
 
 // Authorize has the named Region authorize a request without running it.
-func (w *Backend) Authorize(
+func (be *Backend) Authorize(
 	ctx context.Context, region string, q adminapi.AuthQuery,
 ) (adminapi.ExplainResponse, error) {
-	return w.c.Client().Explain(ctx, region, q)
+	return be.c.Client().Explain(ctx, region, q)
 }

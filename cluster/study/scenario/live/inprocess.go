@@ -50,10 +50,10 @@ func InProcess(ctx context.Context, o Options) (*Backend, error) {
 }
 
 // awaitLinks waits until the links between the Regions of a new cluster are up.
-func (w *Backend) awaitLinks(ctx context.Context) error {
+func (be *Backend) awaitLinks(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
 	defer cancel()
-	if _, err := w.c.Client().AwaitConverged(ctx); err != nil {
+	if _, err := be.c.Client().AwaitConverged(ctx); err != nil {
 		return fmt.Errorf("connect the Regions: %w", err)
 	}
 	return nil

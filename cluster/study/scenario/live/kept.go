@@ -26,66 +26,66 @@ type kept struct {
 var _ world.UserCluster = (*Backend)(nil)
 
 // Begin implements world.UserCluster. It does nothing in a cluster that ends with the scenario.
-func (w *Backend) Begin(ctx context.Context, advance time.Duration) (err error) {
-	if w.temporary || w.kept != nil {
+func (be *Backend) Begin(ctx context.Context, advance time.Duration) (err error) {
+	if be.temporary || be.kept != nil {
 		return nil
 	}
-	w.kept = new(kept)
-	if w.kept.found, err = w.c.SnapshotFaults(); err != nil || advance == 0 {
+	be.kept = new(kept)
+	if be.kept.found, err = be.c.SnapshotFaults(); err != nil || advance == 0 {
 		return err
 	}
-	if w.kept.keys, err = userkeys.NewGuard(ctx, w.c.Client()); err != nil {
+	if be.kept.keys, err = userkeys.NewGuard(ctx, be.c.Client()); err != nil {
 		return err
 	}
-	return w.checkAdvance(ctx, advance)
+	return be.checkAdvance(ctx, advance)
 }
 
-func (w *Backend) checkAdvance(ctx context.Context, d time.Duration) error {
-	if w.kept == nil || w.kept.keys == nil {
+func (be *Backend) checkAdvance(ctx context.Context, d time.Duration) error {
+	if be.kept == nil || be.kept.keys == nil {
 		return nil
 	}
-	if err := w.kept.keys.Check(ctx, d); err != nil {
+	if err := be.kept.keys.Check(ctx, d); err != nil {
 		return fmt.Errorf("%w: %w", world.ErrUsersKeys, err)
 	}
 	return nil
 }
 
 // recordKey notes the key in a response to CreateKey as a scenario's.
-func (w *Backend) recordKey(output json.RawMessage) error {
+func (be *Backend) recordKey(output json.RawMessage) error {
 	var created struct{ KeyMetadata struct{ KeyId string } }
-	if w.kept == nil || json.Unmarshal(output, &created) != nil {
+	if be.kept == nil || json.Unmarshal(output, &created) != nil {
 		return nil
 	}
-	return userkeys.Record(w.c.Dir, created.KeyMetadata.KeyId)
+	return userkeys.Record(be.c.Dir, created.KeyMetadata.KeyId)
 }
 
 // heal removes the network faults that match, and notes those that Close must restore.
-func (w *Backend) heal(ctx context.Context, match func(fault.Rule) bool) error {
-	return w.c.RemoveFaults(ctx, func(active fault.Rule) bool {
+func (be *Backend) heal(ctx context.Context, match func(fault.Rule) bool) error {
+	return be.c.RemoveFaults(ctx, func(active fault.Rule) bool {
 		if !match(active) {
 			return false
 		}
-		if w.kept == nil {
+		if be.kept == nil {
 			return true
 		}
 		isSame := func(r fault.Rule) bool { return r.ID() == active.ID() }
-		wasFound := slices.ContainsFunc(w.kept.found.Links, isSame) && active.Owner != linkfault.ScenarioOwner
+		wasFound := slices.ContainsFunc(be.kept.found.Links, isSame) && active.Owner != linkfault.ScenarioOwner
 		if wasFound || active.Owner == "" { // the user may have injected it during the scenario
-			w.kept.undone.Links = append(w.kept.undone.Links, active)
+			be.kept.undone.Links = append(be.kept.undone.Links, active)
 		}
 		return true
 	})
 }
 
 // touch notes which of the nodes the user has stopped or paused, before the scenario acts on them.
-func (w *Backend) touch(nodes []string) error {
-	if w.kept == nil {
+func (be *Backend) touch(nodes []string) error {
+	if be.kept == nil {
 		return nil
 	}
-	now, err := w.c.SnapshotFaults()
-	undone := &w.kept.undone
+	now, err := be.c.SnapshotFaults()
+	undone := &be.kept.undone
 	for _, node := range nodes {
-		if slices.Contains(w.stoppedNodes, node) {
+		if slices.Contains(be.stoppedNodes, node) {
 			continue
 		}
 		if slices.Contains(now.Stopped, node) && !slices.Contains(undone.Stopped, node) {
@@ -100,38 +100,38 @@ func (w *Backend) touch(nodes []string) error {
 
 // Injected reports whether the scenario has injected a fault of the given kind that has no owner of its own: a stopped
 // or paused node or Region, paused replication or a lag profile. It may be called while the scenario runs.
-func (w *Backend) Injected(kind fault.Kind, place string) bool {
-	w.mu.Lock()
-	defer w.mu.Unlock()
+func (be *Backend) Injected(kind fault.Kind, place string) bool {
+	be.mu.Lock()
+	defer be.mu.Unlock()
 	switch kind {
 	case faultlog.Stopped, faultlog.Paused:
 		isAt := func(node string) bool { return layout.Covers(place, node) }
-		return slices.ContainsFunc(w.stoppedNodes, isAt)
+		return slices.ContainsFunc(be.stoppedNodes, isAt)
 	case faultlog.SyncPaused:
-		wasPaused, changed := w.wasPaused[place]
+		wasPaused, changed := be.wasPaused[place]
 		return changed && !wasPaused
 	}
-	return kind == faultlog.Lag && w.lag != nil
+	return kind == faultlog.Lag && be.lag != nil
 }
 
 // isPartitionedByUser reports whether a partition that the scenario has not injected lies between two Regions.
-func (w *Backend) isPartitionedByUser(from, to string) bool {
-	active, _ := w.c.Client().Faults() // without them, the link counts as pending
-	return slices.ContainsFunc(active, func(f fault.Rule) bool {
-		a, b := layout.RegionOf(f.A), layout.RegionOf(f.B)
+func (be *Backend) isPartitionedByUser(from, to string) bool {
+	active, _ := be.c.Client().Faults() // without them, the link counts as pending
+	return slices.ContainsFunc(active, func(r fault.Rule) bool {
+		a, b := layout.RegionOf(r.A), layout.RegionOf(r.B)
 		joins := (a == from && b == to) || (a == to && b == from)
-		return joins && f.Kind == fault.Partition && f.Owner != linkfault.ScenarioOwner
+		return joins && r.Kind == fault.Partition && r.Owner != linkfault.ScenarioOwner
 	})
 }
 
 // restoreFound injects the user's faults that the scenario has ended.
-func (w *Backend) restoreFound(ctx context.Context) error {
-	if w.kept == nil {
+func (be *Backend) restoreFound(ctx context.Context) error {
+	if be.kept == nil {
 		return nil
 	}
-	undone := w.kept.undone
-	if w.isShuttingDown() {
+	undone := be.kept.undone
+	if be.isShuttingDown() {
 		undone = operate.FaultSnapshot{Links: undone.Links}
 	}
-	return w.c.RestoreFaults(ctx, undone)
+	return be.c.RestoreFaults(ctx, undone)
 }

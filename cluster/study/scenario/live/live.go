@@ -83,28 +83,28 @@ func Running(c *operate.Cluster, fencing bool) *Backend {
 }
 
 // Name returns the backend's name for the --world flag. It implements world.Backend.
-func (w *Backend) Name() string { return w.name }
+func (be *Backend) Name() string { return be.name }
 
 // Regions returns the Region names in configuration order. It implements world.Backend.
-func (w *Backend) Regions() []string { return w.file.Names() }
+func (be *Backend) Regions() []string { return be.file.Names() }
 
 // Address returns the base URL of the cluster's gateway.
-func (w *Backend) Address() string { return "http://" + w.file.Addr(w.file.Port) }
+func (be *Backend) Address() string { return "http://" + be.file.Addr(be.file.Port) }
 
 // Events calls visit for each event currently in the Regions' logs.
-func (w *Backend) Events(ctx context.Context, visit func(*timeline.Entry) error) error {
-	return w.c.Client().Events(ctx, nil, adminapi.EventQuery{}, visit)
+func (be *Backend) Events(ctx context.Context, visit func(*timeline.Entry) error) error {
+	return be.c.Client().Events(ctx, nil, adminapi.EventQuery{}, visit)
 }
 
 // FaultTimeline returns the cluster's faults, to be shown between its events.
-func (w *Backend) FaultTimeline(ctx context.Context) ([]timeline.Fault, error) {
-	history, err := w.c.FaultHistory(ctx)
-	return timeline.FaultsOf(history.SinceReset(), w.c.Client().RegionClock(history)), err
+func (be *Backend) FaultTimeline(ctx context.Context) ([]timeline.Fault, error) {
+	history, err := be.c.FaultHistory(ctx)
+	return timeline.FaultsOf(history.SinceReset(), be.c.Client().RegionClock(history)), err
 }
 
 // Nodes returns the names of a Region's nodes. It implements world.Backend.
-func (w *Backend) Nodes(region string) (names []string) {
-	r, ok := w.file.Region(region)
+func (be *Backend) Nodes(region string) (names []string) {
+	r, ok := be.file.Region(region)
 	if !ok {
 		return nil
 	}
@@ -116,15 +116,15 @@ func (w *Backend) Nodes(region string) (names []string) {
 
 // Supports reports whether the backend supports a feature, with an error if it does not. It implements
 // world.Backend.
-func (w *Backend) Supports(f world.Feature) error {
+func (be *Backend) Supports(f world.Feature) error {
 	if f == world.IAMRoles {
 		return fmt.Errorf("%w %s: real nodes need the role's credentials; use --world sim", world.ErrUnsupported, f)
 	}
-	if f == world.Fencing && !w.fencing {
+	if f == world.Fencing && !be.fencing {
 		return fmt.Errorf("%w %s: fencing permanently affects every key in the cluster; pass --fencing to allow it",
 			world.ErrUnsupported, f)
 	}
-	if p, _ := process.Supervisor(w.c.Dir).Find(); p.WholeCluster && f == world.ProcessPauses {
+	if p, _ := process.Supervisor(be.c.Dir).Find(); p.WholeCluster && f == world.ProcessPauses {
 		return fmt.Errorf("%w %s: all nodes share one process; use `meridian up` to run each node in its own process, "+
 			"and pass --world cluster", world.ErrUnsupported, f)
 	}
@@ -132,8 +132,8 @@ func (w *Backend) Supports(f world.Feature) error {
 }
 
 // Fault injects a network fault. It implements world.Backend.
-func (w *Backend) Fault(ctx context.Context, f world.Fault) error {
-	ends, err := faultspec.Expand(ctx, f.From, f.To, w.Resolve)
+func (be *Backend) Fault(ctx context.Context, f world.Fault) error {
+	ends, err := faultspec.Expand(ctx, f.From, f.To, be.Resolve)
 	if err != nil {
 		return err
 	}
@@ -149,53 +149,53 @@ func (w *Backend) Fault(ctx context.Context, f world.Fault) error {
 		r.Until = time.Now().Add(f.For)
 	}
 	rules := ends.Rules(r)
-	w.faults = append(w.faults, rules...)
+	be.faults = append(be.faults, rules...)
 	if len(ends.Roles) > 0 {
 		key := faultspec.Key(f.From, f.To)
-		w.roleFaults[key] = append(w.roleFaults[key], roleFault{rules, ends.Roles})
+		be.roleFaults[key] = append(be.roleFaults[key], roleFault{rules, ends.Roles})
 	}
-	return w.c.AddFaults(ctx, rules...)
+	return be.c.AddFaults(ctx, rules...)
 }
 
 // Heal removes the network faults between a and b, or all of them if both are empty. It implements
 // world.Backend.
-func (w *Backend) Heal(ctx context.Context, a, b string) error {
+func (be *Backend) Heal(ctx context.Context, a, b string) error {
 	if a == "" && b == "" {
-		clear(w.roleFaults)
-		return w.heal(ctx, func(fault.Rule) bool { return true })
+		clear(be.roleFaults)
+		return be.heal(ctx, func(fault.Rule) bool { return true })
 	}
 	// A role may have meant another node when the fault was injected.
-	named := w.roleFaults[faultspec.Key(a, b)]
-	delete(w.roleFaults, faultspec.Key(a, b))
+	named := be.roleFaults[faultspec.Key(a, b)]
+	delete(be.roleFaults, faultspec.Key(a, b))
 	for _, f := range named {
 		noderole.RecordAll(ctx, f.roles)
-		if err := w.removeRules(ctx, f.rules); err != nil {
+		if err := be.removeRules(ctx, f.rules); err != nil {
 			return err
 		}
 	}
-	ends, err := faultspec.Expand(ctx, a, b, w.Resolve)
+	ends, err := faultspec.Expand(ctx, a, b, be.Resolve)
 	if err != nil && len(named) > 0 { // the Region has not elected another leader yet, or the roles now overlap
 		return nil
 	}
 	if err != nil {
 		return err
 	}
-	return w.heal(ctx, func(r fault.Rule) bool { return ends.Joins(r.A, r.B) })
+	return be.heal(ctx, func(r fault.Rule) bool { return ends.Joins(r.A, r.B) })
 }
 
 // removeRules removes network faults at once, and leaves the others on their links.
-func (w *Backend) removeRules(ctx context.Context, rules []fault.Rule) error {
+func (be *Backend) removeRules(ctx context.Context, rules []fault.Rule) error {
 	if len(rules) == 0 {
 		return nil
 	}
-	return w.c.RemoveFaults(ctx, func(active fault.Rule) bool {
+	return be.c.RemoveFaults(ctx, func(active fault.Rule) bool {
 		return slices.ContainsFunc(rules, func(r fault.Rule) bool { return r.ID() == active.ID() })
 	})
 }
 
 // WipeBroker implements world.Backend by briefly dropping all cross-Region messages.
-func (w *Backend) WipeBroker(ctx context.Context) error {
-	regions := w.Regions()
+func (be *Backend) WipeBroker(ctx context.Context) error {
+	regions := be.Regions()
 	var rules []fault.Rule
 	for i, a := range regions {
 		for _, b := range regions[i+1:] {
@@ -203,74 +203,74 @@ func (w *Backend) WipeBroker(ctx context.Context) error {
 		}
 	}
 	for _, r := range rules {
-		if err := w.c.AddFaults(ctx, r); err != nil {
+		if err := be.c.AddFaults(ctx, r); err != nil {
 			return err
 		}
 	}
 	err := wake.Sleep(ctx, brokerOutage)
 	for _, r := range rules {
-		err = errors.Join(err, w.c.RemoveFault(ctx, r.ID()))
+		err = errors.Join(err, be.c.RemoveFault(ctx, r.ID()))
 	}
 	return err
 }
 
 // Act kills, stops, starts, restarts, pauses or resumes the target nodes. It implements world.Backend.
-func (w *Backend) Act(ctx context.Context, act world.Act, targets ...string) error {
+func (be *Backend) Act(ctx context.Context, act world.Act, targets ...string) error {
 	var nodes []string
 	for _, target := range targets {
-		found, err := w.Resolve(ctx, target)
+		found, err := be.Resolve(ctx, target)
 		if err != nil {
 			return err
 		}
 		nodes = append(nodes, slices.DeleteFunc(found, func(n string) bool { return slices.Contains(nodes, n) })...)
 	}
-	if err := w.touch(nodes); err != nil {
+	if err := be.touch(nodes); err != nil {
 		return err
 	}
 
 	if act != world.Start && act != world.Resume {
-		w.setStopped(nodes, true) // also for a restart, in case the run is interrupted
+		be.setStopped(nodes, true) // also for a restart, in case the run is interrupted
 	}
-	err := w.act(ctx, act, nodes)
+	err := be.act(ctx, act, nodes)
 	if err == nil && (act == world.Start || act == world.Resume || act == world.Restart) {
-		w.setStopped(nodes, false)
+		be.setStopped(nodes, false)
 	}
 	return err
 }
 
-func (w *Backend) act(ctx context.Context, act world.Act, nodes []string) error {
+func (be *Backend) act(ctx context.Context, act world.Act, nodes []string) error {
 	switch act {
 	case world.Kill:
-		return w.c.Kill(ctx, nodes...)
+		return be.c.Kill(ctx, nodes...)
 	case world.Stop:
-		return w.c.Stop(ctx, nodes...)
+		return be.c.Stop(ctx, nodes...)
 	case world.Restart:
-		return w.c.Restart(ctx, nodes...)
+		return be.c.Restart(ctx, nodes...)
 	case world.Start:
-		return w.c.Start(ctx, nodes...)
+		return be.c.Start(ctx, nodes...)
 	case world.Pause:
-		return w.c.Pause(ctx, nodes...)
+		return be.c.Pause(ctx, nodes...)
 	case world.Resume:
-		return w.c.Resume(ctx, nodes...)
+		return be.c.Resume(ctx, nodes...)
 	}
 	return fmt.Errorf("unsupported node operation %s", act)
 }
 
-func (w *Backend) setStopped(nodes []string, stopped bool) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.stoppedNodes = slices.DeleteFunc(w.stoppedNodes, func(node string) bool { return slices.Contains(nodes, node) })
+func (be *Backend) setStopped(nodes []string, stopped bool) {
+	be.mu.Lock()
+	defer be.mu.Unlock()
+	be.stoppedNodes = slices.DeleteFunc(be.stoppedNodes, func(node string) bool { return slices.Contains(nodes, node) })
 	if stopped {
-		w.stoppedNodes = append(w.stoppedNodes, nodes...)
+		be.stoppedNodes = append(be.stoppedNodes, nodes...)
 	}
 }
 
 // Advance moves every Region's clock forward by d. It implements world.Backend.
-func (w *Backend) Advance(ctx context.Context, d time.Duration) error {
-	if err := w.checkAdvance(ctx, d); err != nil {
+func (be *Backend) Advance(ctx context.Context, d time.Duration) error {
+	if err := be.checkAdvance(ctx, d); err != nil {
 		return err
 	}
-	err := w.c.AdvanceClock(ctx, d, func(view.DueEvent) error { return nil })
+	err := be.c.AdvanceClock(ctx, d, func(view.DueEvent) error { return nil })
 	if errors.Is(err, operate.ErrRegionUnreachable) { // scenarios may advance the clock while a Region is down
 		return nil
 	}
@@ -279,14 +279,14 @@ func (w *Backend) Advance(ctx context.Context, d time.Duration) error {
 
 // Proxy changes the settings of the external key store (XKS) proxy for host. It implements
 // world.Backend.
-func (w *Backend) Proxy(_ context.Context, host string, change func(*xksproxy.Settings) error) error {
-	return w.proxies.Change(host, change)
+func (be *Backend) Proxy(_ context.Context, host string, change func(*xksproxy.Settings) error) error {
+	return be.proxies.Change(host, change)
 }
 
 // PendingKeys counts the keys that a Region has yet to replicate, plus its links that are down. A link that the user
 // has partitioned counts only by its keys, because the scenario may not need it. It implements world.Backend.
-func (w *Backend) PendingKeys(ctx context.Context, region string) (pending int, err error) {
-	lags, unreachable := w.c.Client().Lag(ctx)
+func (be *Backend) PendingKeys(ctx context.Context, region string) (pending int, err error) {
+	lags, unreachable := be.c.Client().Lag(ctx)
 	if slices.Contains(unreachable, region) {
 		return 0, fmt.Errorf("no reachable leader in Region %s", region)
 	}
@@ -295,7 +295,7 @@ func (w *Backend) PendingKeys(ctx context.Context, region string) (pending int, 
 			continue
 		}
 		pending += l.PendingKeys
-		if !l.LinkUp && !w.isPartitionedByUser(l.From, l.To) {
+		if !l.LinkUp && !be.isPartitionedByUser(l.From, l.To) {
 			pending++
 		}
 	}
@@ -303,13 +303,13 @@ func (w *Backend) PendingKeys(ctx context.Context, region string) (pending int, 
 }
 
 // RunInterval lets the backend run for one polling interval. It implements world.Backend.
-func (w *Backend) RunInterval(ctx context.Context) error { return wake.Sleep(ctx, pollInterval) }
+func (be *Backend) RunInterval(ctx context.Context) error { return wake.Sleep(ctx, pollInterval) }
 
 // Now returns the time elapsed since the backend started. It implements world.Backend.
-func (w *Backend) Now() time.Duration { return time.Since(w.start) }
+func (be *Backend) Now() time.Duration { return time.Since(be.start) }
 
 // Meanwhile calls f repeatedly in the background until stop is called. It implements world.Backend.
-func (w *Backend) Meanwhile(ctx context.Context, f func(context.Context)) (stop func()) {
+func (be *Backend) Meanwhile(ctx context.Context, f func(context.Context)) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	var wg sync.WaitGroup
 	wg.Go(func() {
@@ -326,11 +326,11 @@ func (w *Backend) Meanwhile(ctx context.Context, f func(context.Context)) (stop 
 
 // SkipRestartsAfter makes Close leave killed and paused nodes as they are once shutdown is closed. A node
 // that starts while its cluster shuts down would outlive the cluster.
-func (w *Backend) SkipRestartsAfter(shutdown <-chan struct{}) { w.shutdown = shutdown }
+func (be *Backend) SkipRestartsAfter(shutdown <-chan struct{}) { be.shutdown = shutdown }
 
-func (w *Backend) isShuttingDown() bool {
+func (be *Backend) isShuttingDown() bool {
 	select {
-	case <-w.shutdown:
+	case <-be.shutdown:
 		return true
 	default:
 		return false
@@ -338,22 +338,22 @@ func (w *Backend) isShuttingDown() bool {
 }
 
 // restartNodes starts the nodes that the scenario killed or paused.
-func (w *Backend) restartNodes(ctx context.Context) error {
-	if w.isShuttingDown() || len(w.stoppedNodes) == 0 {
+func (be *Backend) restartNodes(ctx context.Context) error {
+	if be.isShuttingDown() || len(be.stoppedNodes) == 0 {
 		return nil
 	}
-	return w.c.Start(ctx, slices.Sorted(slices.Values(w.stoppedNodes))...)
+	return be.c.Start(ctx, slices.Sorted(slices.Values(be.stoppedNodes))...)
 }
 
 // Close implements world.Backend.
-func (w *Backend) Close() error {
+func (be *Backend) Close() error {
 	ctx, cancel := context.WithTimeout(context.Background(), closeTimeout)
 	defer cancel()
-	err := w.proxies.Close()
-	err = errors.Join(err, w.removeRules(ctx, w.faults)) // faults that users injected remain
-	err = errors.Join(err, w.restoreSettings(ctx))
-	err = errors.Join(err, w.restartNodes(ctx))
-	err = errors.Join(err, w.restoreFound(ctx))
-	w.client.CloseIdleConnections()
-	return errors.Join(err, w.cleanup())
+	err := be.proxies.Close()
+	err = errors.Join(err, be.removeRules(ctx, be.faults)) // faults that users injected remain
+	err = errors.Join(err, be.restoreSettings(ctx))
+	err = errors.Join(err, be.restartNodes(ctx))
+	err = errors.Join(err, be.restoreFound(ctx))
+	be.client.CloseIdleConnections()
+	return errors.Join(err, be.cleanup())
 }

@@ -12,15 +12,15 @@ import (
 )
 
 // FenceLost makes the other Regions treat a Region as permanently lost. It implements world.Backend.
-func (w *Backend) FenceLost(ctx context.Context, region string, force bool) error {
-	_, err := w.c.FenceLost(ctx, region, operate.FenceOptions{Force: force})
+func (be *Backend) FenceLost(ctx context.Context, region string, force bool) error {
+	_, err := be.c.FenceLost(ctx, region, operate.FenceOptions{Force: force})
 	return asRejection(err)
 }
 
 // ForcePromote makes a replica key the primary without the old primary's agreement. It implements
 // world.Backend.
-func (w *Backend) ForcePromote(ctx context.Context, account, key, region string, force bool) error {
-	_, err := w.c.ForcePromote(ctx, client.KeyName{ID: key, Account: account}, region, force)
+func (be *Backend) ForcePromote(ctx context.Context, account, key, region string, force bool) error {
+	_, err := be.c.ForcePromote(ctx, client.KeyName{ID: key, Account: account}, region, force)
 	return asRejection(err)
 }
 
@@ -35,8 +35,8 @@ func asRejection(err error) error {
 }
 
 // KeyStates returns the state of every multi-Region key in each reachable Region.
-func (w *Backend) KeyStates(ctx context.Context) ([]adminapi.KeyState, error) {
-	held, _ := w.c.Client().Holdings(ctx)
+func (be *Backend) KeyStates(ctx context.Context) ([]adminapi.KeyState, error) {
+	held, _ := be.c.Client().Holdings(ctx)
 	return held.States, nil
 }
 
@@ -44,10 +44,10 @@ func (w *Backend) KeyStates(ctx context.Context) ([]adminapi.KeyState, error) {
 const membersTimeout = time.Second
 
 // Members returns a key's state in each Region that responds, including those that lack the key.
-func (w *Backend) Members(ctx context.Context, keyID string) []adminapi.KeyState {
+func (be *Backend) Members(ctx context.Context, keyID string) []adminapi.KeyState {
 	ctx, cancel := context.WithTimeout(ctx, membersTimeout)
 	defer cancel()
 	// After an error, the states are still those of the Regions that responded.
-	states, _, _ := w.c.Client().KeyStates(ctx, nil, client.KeyName{ID: keyID}, adminapi.Point{})
+	states, _, _ := be.c.Client().KeyStates(ctx, nil, client.KeyName{ID: keyID}, adminapi.Point{})
 	return states
 }

@@ -12,8 +12,8 @@ const raftTailTimeout = 5 * time.Second
 
 // RaftTail returns the end of the Raft log of a node, which may be named by its role. If end is not 0, it
 // leaves out the entries after that index.
-func (w *Backend) RaftTail(ctx context.Context, node string, end uint64) (adminapi.RaftTail, error) {
-	c := w.c.Client()
+func (be *Backend) RaftTail(ctx context.Context, node string, end uint64) (adminapi.RaftTail, error) {
+	c := be.c.Client()
 	node, err := c.ResolveLeader(ctx, node)
 	if err != nil {
 		return adminapi.RaftTail{}, err

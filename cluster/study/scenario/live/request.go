@@ -18,20 +18,20 @@ const maxResponseBytes = 4 << 20
 // Call implements world.Backend. It sends a SigV4-signed HTTP request to the cluster's gateway, or
 // directly to c.Node if that is set. A network failure, or a role during an election, is returned as a
 // response with the code Unavailable, and is an error only if ctx is done.
-func (w *Backend) Call(ctx context.Context, c world.Call) (world.Response, error) {
+func (be *Backend) Call(ctx context.Context, c world.Call) (world.Response, error) {
 	if c.RoleARN != "" {
-		return world.Response{}, w.Supports(world.IAMRoles)
+		return world.Response{}, be.Supports(world.IAMRoles)
 	}
 	if noderole.Of(c.Node) != "" {
-		node, err := w.c.Client().ResolveLeader(ctx, c.Node)
+		node, err := be.c.Client().ResolveLeader(ctx, c.Node)
 		if err != nil {
 			return world.Response{Code: world.Unavailable, Text: err.Error()}, ctx.Err()
 		}
 		c.Node = node
 	}
-	addr := w.file.Addr(w.file.Port)
+	addr := be.file.Addr(be.file.Port)
 	if c.Node != "" {
-		n, ok := w.file.Node(c.Node)
+		n, ok := be.file.Node(c.Node)
 		if !ok {
 			return world.Response{}, fmt.Errorf("unknown node %q", c.Node)
 		}
@@ -45,7 +45,7 @@ func (w *Backend) Call(ctx context.Context, c world.Call) (world.Response, error
 	if err != nil {
 		return world.Response{}, err
 	}
-	resp, err := w.client.Do(r)
+	resp, err := be.client.Do(r)
 	if err != nil {
 		if ctx.Err() != nil {
 			return world.Response{}, ctx.Err()
@@ -60,7 +60,7 @@ func (w *Backend) Call(ctx context.Context, c world.Call) (world.Response, error
 	response := world.ParseResponse(resp.StatusCode, body)
 	response.Session = resp.Header.Get(awsjson.SessionHeader)
 	if c.Operation == "CreateKey" {
-		return response, w.recordKey(response.Output)
+		return response, be.recordKey(response.Output)
 	}
 	return response, nil
 }

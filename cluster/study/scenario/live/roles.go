@@ -7,14 +7,14 @@ import (
 )
 
 // Resolve returns the nodes that a Region, a node or a role such as REGION/follower means now.
-func (w *Backend) Resolve(ctx context.Context, target string) ([]string, error) {
-	return w.c.Client().Resolve(ctx, target)
+func (be *Backend) Resolve(ctx context.Context, target string) ([]string, error) {
+	return be.c.Client().Resolve(ctx, target)
 }
 
 // ConfirmedLeader returns the node that a majority confirms as the Region's leader now, and its Raft term. The name
 // is empty if there is none.
-func (w *Backend) ConfirmedLeader(ctx context.Context, region string) (name string, term uint64) {
-	c := w.c.Client()
+func (be *Backend) ConfirmedLeader(ctx context.Context, region string) (name string, term uint64) {
+	c := be.c.Client()
 	r, ok := c.File.Region(region)
 	if !ok {
 		return "", 0

@@ -37,50 +37,50 @@ func sameProfile(a, b lagprofile.Profile) bool {
 }
 
 // LagProfile returns the cluster's active lag profile.
-func (w *Backend) LagProfile() (lagprofile.Profile, error) {
-	settings, err := w.c.Client().ReplicationSettings()
+func (be *Backend) LagProfile() (lagprofile.Profile, error) {
+	settings, err := be.c.Client().ReplicationSettings()
 	return settings.Lag, err
 }
 
 // SetLag activates a profile of replication delays. It implements world.Backend.
-func (w *Backend) SetLag(ctx context.Context, p lagprofile.Profile) error {
+func (be *Backend) SetLag(ctx context.Context, p lagprofile.Profile) error {
 	// Record only a profile that will be stored. Otherwise Close would take the previous one for the user's.
-	if err := errors.Join(w.c.CheckLag(&p), p.Validate()); err != nil {
+	if err := errors.Join(be.c.CheckLag(&p), p.Validate()); err != nil {
 		return err
 	}
-	return w.c.UpdateReplicationSettings(ctx, func(s *replication.Settings) {
-		w.mu.Lock()
-		defer w.mu.Unlock()
-		w.lag = &lagChange{user: w.lag.userProfile(s.Lag), own: p}
+	return be.c.UpdateReplicationSettings(ctx, func(s *replication.Settings) {
+		be.mu.Lock()
+		defer be.mu.Unlock()
+		be.lag = &lagChange{user: be.lag.userProfile(s.Lag), own: p}
 		s.Lag = p
 	})
 }
 
 // PauseSync pauses or resumes replication to and from a Region. It implements world.Backend.
-func (w *Backend) PauseSync(ctx context.Context, region string, paused bool) error {
-	settings, err := w.c.Client().ReplicationSettings()
+func (be *Backend) PauseSync(ctx context.Context, region string, paused bool) error {
+	settings, err := be.c.Client().ReplicationSettings()
 	if err != nil {
 		return err
 	}
-	w.mu.Lock()
-	for _, name := range w.Regions() {
-		_, saved := w.wasPaused[name]
+	be.mu.Lock()
+	for _, name := range be.Regions() {
+		_, saved := be.wasPaused[name]
 		if !saved && (region == "" || region == name) {
-			w.wasPaused[name] = slices.Contains(settings.Paused, name)
+			be.wasPaused[name] = slices.Contains(settings.Paused, name)
 		}
 	}
-	w.mu.Unlock()
-	return w.c.PauseSync(ctx, region, paused)
+	be.mu.Unlock()
+	return be.c.PauseSync(ctx, region, paused)
 }
 
 // restoreSettings undoes the scenario's changes to the replication settings, and keeps those of others.
-func (w *Backend) restoreSettings(ctx context.Context) error {
-	if w.lag == nil && len(w.wasPaused) == 0 {
+func (be *Backend) restoreSettings(ctx context.Context) error {
+	if be.lag == nil && len(be.wasPaused) == 0 {
 		return nil
 	}
-	return w.c.UpdateReplicationSettings(ctx, func(s *replication.Settings) {
-		s.Lag = w.lag.userProfile(s.Lag)
-		for region, paused := range w.wasPaused {
+	return be.c.UpdateReplicationSettings(ctx, func(s *replication.Settings) {
+		s.Lag = be.lag.userProfile(s.Lag)
+		for region, paused := range be.wasPaused {
 			s.Paused = slices.DeleteFunc(s.Paused, func(r string) bool { return r == region })
 			if paused {
 				s.Paused = append(s.Paused, region)

@@ -39,10 +39,10 @@ func (n *node) auditRecorder() func(audit.Call) {
 
 // Explain reports whether a principal may perform an action on a key in the named Region, and why.
 // If q specifies a log position or time, Explain evaluates the Region's state at that point.
-func (w *Backend) Explain(
+func (be *Backend) Explain(
 	_ context.Context, name string, q adminapi.AuthQuery,
 ) (out adminapi.ExplainResponse, err error) {
-	s := w.region(name)
+	s := be.region(name)
 	if s == nil || s.leader() == nil {
 		return out, fmt.Errorf("the Region %q does not exist or has no leader", name)
 	}
@@ -65,8 +65,8 @@ func (w *Backend) Explain(
 }
 
 // Authorize has the named Region authorize a request without running it.
-func (w *Backend) Authorize(ctx context.Context, name string, q adminapi.AuthQuery) (adminapi.ExplainResponse, error) {
-	return w.Explain(ctx, name, q)
+func (be *Backend) Authorize(ctx context.Context, name string, q adminapi.AuthQuery) (adminapi.ExplainResponse, error) {
+	return be.Explain(ctx, name, q)
 }
 
 // replayUntil rebuilds the Region's state at a past log position or time by replaying its committed

@@ -45,7 +45,7 @@ type realClock struct {
 	overlap     time.Duration // how much of the last counted timeout further polls can still share
 }
 
-func (w *Backend) realTime() time.Duration { return w.time() + w.real.ahead }
+func (be *Backend) realTime() time.Duration { return be.time() + be.real.ahead }
 
 // timeWithoutLeader returns for how long a real node would have lacked a leader. n must not be following one.
 func (n *node) timeWithoutLeader() time.Duration { return n.region.backend.realTime() - n.realLostAt }
@@ -137,15 +137,15 @@ func (n *node) realExpiry(leader *node) (at time.Duration, expires bool) {
 	return at, true
 }
 
-// waitUntil notes that the current step would last until the real time t.
-func (w *Backend) waitUntil(t time.Duration) { w.real.ahead += max(t-w.realTime(), 0) }
+// waitUntil notes that the current step would last until the real time d.
+func (be *Backend) waitUntil(d time.Duration) { be.real.ahead += max(d-be.realTime(), 0) }
 
 // noteTimeout notes that a request would have failed only after d. A condition is polled for a fixed time, which
 // includes the timeouts of its first poll. So its later polls add no timeout, and their ticks overlap with that time.
-func (w *Backend) noteTimeout(c world.Call, d time.Duration) {
-	clock := &w.real
+func (be *Backend) noteTimeout(c world.Call, d time.Duration) {
+	clock := &be.real
 	isProbe := c.Agent == world.ProbeAgent
-	switch elapsed := w.time() - clock.lastTimeout; {
+	switch elapsed := be.time() - clock.lastTimeout; {
 	case isProbe && elapsed == tick: // the next poll
 		shared := min(tick, clock.overlap)
 		clock.ahead -= shared
@@ -157,7 +157,7 @@ func (w *Backend) noteTimeout(c world.Call, d time.Duration) {
 		clock.timeouts = 0
 	}
 
-	clock.lastTimeout = w.time()
+	clock.lastTimeout = be.time()
 	clock.timeouts++
 	if clock.timeouts > clock.repeats {
 		clock.ahead += d
@@ -184,12 +184,12 @@ func (s *simRegion) awaitElection(limit time.Duration) {
 
 // discountIdle notes that a clock advance has spent d of virtual time on waiting, which real nodes do not. It leaves
 // a node without a leader enough time to have noticed that.
-func (w *Backend) discountIdle(d time.Duration) {
+func (be *Backend) discountIdle(d time.Duration) {
 	lacksLeader := func(s *simRegion) bool { return s.leader() == nil }
-	if slices.ContainsFunc(w.regions, lacksLeader) { // a real advance waits for it
+	if slices.ContainsFunc(be.regions, lacksLeader) { // a real advance waits for it
 		return
 	}
-	for _, s := range w.regions {
+	for _, s := range be.regions {
 		for _, n := range s.nodes {
 			if !n.following {
 				n.realLostAt += min(d, max(n.timeWithoutLeader()-electionTime, 0))
@@ -233,48 +233,48 @@ type exchange struct {
 }
 
 // usesLease reports whether a read lease suffices for the request, which no mere limit on staleness does.
-func (x exchange) usesLease() bool {
-	flappingCrypto := x.want.Level == region.Flapping && x.kind == kmsapi.DataPlane
-	return x.kind != kmsapi.Mutation && (x.want.Level == region.Default || flappingCrypto)
+func (e exchange) usesLease() bool {
+	flappingCrypto := e.want.Level == region.Flapping && e.kind == kmsapi.DataPlane
+	return e.kind != kmsapi.Mutation && (e.want.Level == region.Default || flappingCrypto)
 }
 
-func (x exchange) needsLeader() bool {
-	return x.kind == kmsapi.Mutation || x.want.Level == region.Strong
+func (e exchange) needsLeader() bool {
+	return e.kind == kmsapi.Mutation || e.want.Level == region.Strong
 }
 
-func (x exchange) allowsStale() bool { return !x.needsLeader() && !x.usesLease() }
+func (e exchange) allowsStale() bool { return !e.needsLeader() && !e.usesLease() }
 
 // timeToFail returns how long a real node without a leader takes to fail a request. It follows the routes of package
 // region.
-func (n *node) timeToFail(x exchange) time.Duration {
-	exceedsBound := x.want.Level == region.Bounded && n.timeWithoutLeader() > x.want.Age
+func (n *node) timeToFail(e exchange) time.Duration {
+	exceedsBound := e.want.Level == region.Bounded && n.timeWithoutLeader() > e.want.Age
 	leader := n.region.leader()
 	knowsLeader := leader != nil && leader.canDial(n)
 	switch {
-	case !n.caughtUp && x.Node != "":
+	case !n.caughtUp && e.Node != "":
 		return 0
-	case knowsLeader && (x.needsLeader() || exceedsBound):
+	case knowsLeader && (e.needsLeader() || exceedsBound):
 		return forwardTimeout
-	case x.needsLeader(), x.usesLease(), x.Node == "", exceedsBound:
+	case e.needsLeader(), e.usesLease(), e.Node == "", exceedsBound:
 		return leaderTimeout
-	case n.lacksSession(x):
+	case n.lacksSession(e):
 		return sessionTimeout + leaderTimeout
-	case x.kind == kmsapi.DataPlane: // the node is too stale, and knows of no leader to catch up with
+	case e.kind == kmsapi.DataPlane: // the node is too stale, and knows of no leader to catch up with
 		return 0
 	}
 	return leaderTimeout
 }
 
 // stalenessLimit returns for how long after the loss of its leader a node serves a read that allows stale state.
-func (n *node) stalenessLimit(x exchange) (limit time.Duration, limited bool) {
+func (n *node) stalenessLimit(e exchange) (limit time.Duration, limited bool) {
 	var limits []time.Duration
-	if x.Node == "" {
+	if e.Node == "" {
 		limits = append(limits, n.readyLimit())
 	}
-	if x.want.Level == region.Bounded {
-		limits = append(limits, x.want.Age)
+	if e.want.Level == region.Bounded {
+		limits = append(limits, e.want.Age)
 	}
-	if x.kind == kmsapi.DataPlane {
+	if e.kind == kmsapi.DataPlane {
 		limits = append(limits, maxCryptoStaleness)
 	}
 	if len(limits) == 0 {
@@ -308,17 +308,17 @@ func (n *node) reportCaveats(ctx context.Context, c world.Call, status int, body
 	})
 }
 
-func (n *node) reportWithLeader(ctx context.Context, x exchange) {
+func (n *node) reportWithLeader(ctx context.Context, e exchange) {
 	s, w := n.region, n.region.backend
-	mayMissWrites := x.allowsStale() && x.want.Level != region.SessionOnly
-	if mayMissWrites && w.realTime() < n.rejoin.realDoneAt && n.rejoinMatters(x) {
+	mayMissWrites := e.allowsStale() && e.want.Level != region.SessionOnly
+	if mayMissWrites && w.realTime() < n.rejoin.realDoneAt && n.rejoinMatters(e) {
 		caveat.Report(ctx, caveat.CatchUp)
 	}
 	// Except at eventual, a node asks its leader before it rejects a cryptographic operation on stale state.
-	if x.allowsStale() && x.rejected && x.kind == kmsapi.DataPlane && x.want.Level != region.Eventual {
+	if e.allowsStale() && e.rejected && e.kind == kmsapi.DataPlane && e.want.Level != region.Eventual {
 		s.reportElection(ctx)
 	}
-	needsReplicas := strings.Contains(x.Operation, "Rotat") || x.Operation == "UpdatePrimaryRegion"
+	needsReplicas := strings.Contains(e.Operation, "Rotat") || e.Operation == "UpdatePrimaryRegion"
 	for _, peer := range w.regions {
 		c := w.connections[pairOf(s, peer)]
 		if s.latencyTo(peer) > 0 && w.time() < c.openAt && (c.receiver == s || needsReplicas) {
@@ -326,10 +326,10 @@ func (n *node) reportWithLeader(ctx context.Context, x exchange) {
 		}
 	}
 
-	if x.needsLeader() {
+	if e.needsLeader() {
 		s.awaitElection(electionTime)
 	}
-	if x.kind == kmsapi.Mutation { // the leader waits for the leases of the nodes that it cannot reach
+	if e.kind == kmsapi.Mutation { // the leader waits for the leases of the nodes that it cannot reach
 		for _, other := range s.nodes {
 			if !other.following && !other.down {
 				w.waitUntil(other.realLostAt + lease.Length)
@@ -338,13 +338,13 @@ func (n *node) reportWithLeader(ctx context.Context, x exchange) {
 	}
 }
 
-func (n *node) reportWithoutLeader(ctx context.Context, x exchange) {
+func (n *node) reportWithoutLeader(ctx context.Context, e exchange) {
 	w := n.region.backend
 	elapsed := n.timeWithoutLeader()
-	limit, limited := n.stalenessLimit(x)
+	limit, limited := n.stalenessLimit(e)
 	switch {
 	case !n.caughtUp:
-	case x.usesLease():
+	case e.usesLease():
 		if elapsed < lease.Length {
 			caveat.Report(ctx, caveat.Lease)
 			n.triedLease = true
@@ -353,16 +353,16 @@ func (n *node) reportWithoutLeader(ctx context.Context, x exchange) {
 		if n.region.leader() == nil && elapsed < lease.Length+stepDownTime { // the last leader may have renewed it
 			caveat.Report(ctx, caveat.Lease)
 		}
-	case x.kind == kmsapi.Mutation:
+	case e.kind == kmsapi.Mutation:
 		mayForward := elapsed <= lease.Length && n.region.leader() != nil // a real node may still know its leader
 		if (elapsed < lease.Length || mayForward) && !n.awaitsLeases() {
 			caveat.Report(ctx, caveat.LateWrite)
 		}
-	case x.needsLeader(), !limited:
-	case x.failed && elapsed <= limit && w.time()-n.lostAt > limit: // see discountIdle
+	case e.needsLeader(), !limited:
+	case e.failed && elapsed <= limit && w.time()-n.lostAt > limit: // see discountIdle
 		caveat.Report(ctx, caveat.Staleness)
 		return // a real node responds at once
-	case x.failed:
+	case e.failed:
 		slack := stalenessSlack
 		if w.time()-n.lostAt < limit { // only the estimate exceeds the limit
 			slack = electionTime
@@ -370,15 +370,15 @@ func (n *node) reportWithoutLeader(ctx context.Context, x exchange) {
 		if elapsed >= limit && elapsed < limit+slack {
 			caveat.Report(ctx, caveat.Staleness)
 		}
-	case elapsed > limit-stalenessSlack, x.Node == "" && n.triedLease:
+	case elapsed > limit-stalenessSlack, e.Node == "" && n.triedLease:
 		caveat.Report(ctx, caveat.Staleness)
 	}
 
-	servedAtOnce := !x.needsLeader() && n.passesReadBarrier()
-	if x.failed && !servedAtOnce {
-		w.noteTimeout(x.Call, n.timeToFail(x))
+	servedAtOnce := !e.needsLeader() && n.passesReadBarrier()
+	if e.failed && !servedAtOnce {
+		w.noteTimeout(e.Call, n.timeToFail(e))
 	}
-	if (x.failed || n.isBehind()) && n.region.hasExpiredPartition() {
+	if (e.failed || n.isBehind()) && n.region.hasExpiredPartition() {
 		caveat.Report(ctx, caveat.Expiry)
 	}
 }
@@ -399,8 +399,8 @@ func (n *node) noteRejoin() {
 }
 
 // rejoinMatters reports whether the node could give another response to a read if it had not rejoined yet.
-func (n *node) rejoinMatters(x exchange) bool {
-	limit, limited := n.stalenessLimit(x)
+func (n *node) rejoinMatters(e exchange) bool {
+	limit, limited := n.stalenessLimit(e)
 	return n.rejoin.wasBehind || (limited && n.rejoin.outage > limit)
 }
 
@@ -417,8 +417,8 @@ func (n *node) isBehind() bool {
 }
 
 // lacksSession reports whether n has not applied the log records that a request's session token covers.
-func (n *node) lacksSession(x exchange) bool {
-	token, _ := region.ParseSession(x.Session) // zero if there is none
+func (n *node) lacksSession(e exchange) bool {
+	token, _ := region.ParseSession(e.Session) // zero if there is none
 	return token.Seq > n.store.Seq()
 }
 

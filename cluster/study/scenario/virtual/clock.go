@@ -16,37 +16,37 @@ const (
 
 // Advance implements world.Backend. It jumps to the earliest deadline in any Region, runs the work
 // that is due, lets replication finish, and repeats.
-func (w *Backend) Advance(ctx context.Context, d time.Duration) error {
-	w.drain(ctx)
-	target := w.offset + d.Milliseconds()
-	for w.offset < target {
-		w.offset = w.nextDeadline(target)
-		for _, s := range w.regions {
+func (be *Backend) Advance(ctx context.Context, d time.Duration) error {
+	be.drain(ctx)
+	target := be.offset + d.Milliseconds()
+	for be.offset < target {
+		be.offset = be.nextDeadline(target)
+		for _, s := range be.regions {
 			l := s.leader()
 			if l == nil {
 				continue // syncClock updates the Region's next leader
 			}
-			if err := l.core.StepClock(ctx, w.offset, target); err != nil {
+			if err := l.core.StepClock(ctx, be.offset, target); err != nil {
 				return err
 			}
 			l.core.RunDue(ctx)
 		}
-		w.drain(ctx)
+		be.drain(ctx)
 	}
 	return ctx.Err()
 }
 
 // nextDeadline returns the clock offset at which work is next due in any Region, or limit if that
 // comes first.
-func (w *Backend) nextDeadline(limit int64) int64 {
+func (be *Backend) nextDeadline(limit int64) int64 {
 	next := limit
-	for _, s := range w.regions {
+	for _, s := range be.regions {
 		l := s.leader()
 		if l == nil {
 			continue
 		}
 		if c := l.core.ReadClock(); c.Next != nil {
-			if at := c.Offset + max(c.Next.At-c.Now, 1); at > w.offset {
+			if at := c.Offset + max(c.Next.At-c.Now, 1); at > be.offset {
 				next = min(next, at)
 			}
 		}
@@ -56,17 +56,17 @@ func (w *Backend) nextDeadline(limit int64) int64 {
 
 // drain runs the simulation until replication has finished or stalled. Otherwise the next jump of the clock could
 // make a handoff time out.
-func (w *Backend) drain(ctx context.Context) {
-	start := w.time()
+func (be *Backend) drain(ctx context.Context) {
+	start := be.time()
 	lastProgress := start
-	defer func() { w.discountIdle(w.time() - lastProgress) }()
-	for w.time()-start < maxDrain && w.time()-lastProgress < stallTimeout {
-		received := w.received
-		w.tick(ctx)
-		if w.received > received {
-			lastProgress = w.time()
+	defer func() { be.discountIdle(be.time() - lastProgress) }()
+	for be.time()-start < maxDrain && be.time()-lastProgress < stallTimeout {
+		received := be.received
+		be.tick(ctx)
+		if be.received > received {
+			lastProgress = be.time()
 		}
-		if w.time()-start >= minDrain && !slices.ContainsFunc(w.regions, (*simRegion).replicating) {
+		if be.time()-start >= minDrain && !slices.ContainsFunc(be.regions, (*simRegion).replicating) {
 			return
 		}
 	}

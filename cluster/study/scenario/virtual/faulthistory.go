@@ -25,22 +25,22 @@ type activeEntry struct {
 }
 
 // FaultTimeline returns the faults so far. It returns none without Options.BufferEvents.
-func (w *Backend) FaultTimeline(context.Context) ([]timeline.Fault, error) {
-	return w.history.faults, nil
+func (be *Backend) FaultTimeline(context.Context) ([]timeline.Fault, error) {
+	return be.history.faults, nil
 }
 
 // recordFaults updates the history after a change of the faults, nodes or replication settings.
-func (w *Backend) recordFaults() {
-	if !w.options.BufferEvents {
+func (be *Backend) recordFaults() {
+	if !be.options.BufferEvents {
 		return
 	}
-	h := &w.history
+	h := &be.history
 	mark := func(text string) timeline.Mark {
-		return timeline.Mark{Time: adminapi.Time(w.RegionTime()), Text: text, After: maps.Clone(h.lastSeq)}
+		return timeline.Mark{Time: adminapi.Time(be.RegionTime()), Text: text, After: maps.Clone(h.lastSeq)}
 	}
 
 	active := map[string]activeEntry{}
-	for _, f := range w.activeFaults() {
+	for _, f := range be.activeFaults() {
 		entry, known := h.active[f.Text]
 		if !known {
 			beginning, end := f.Sentences()
@@ -58,12 +58,12 @@ func (w *Backend) recordFaults() {
 }
 
 // activeFaults describes the current faults as a real cluster's history does.
-func (w *Backend) activeFaults() []faultlog.Fault {
-	list := faultlog.Replication(w.settings.Current())
-	for _, f := range w.faults {
+func (be *Backend) activeFaults() []faultlog.Fault {
+	list := faultlog.Replication(be.settings.Current())
+	for _, f := range be.faults {
 		list = append(list, faultlog.Network(f.rule()))
 	}
-	for _, r := range w.regions {
+	for _, r := range be.regions {
 		list = append(list, r.nodeFaults(faultlog.Stopped, view.Stopped, func(n *node) bool { return n.down })...)
 		list = append(list, r.nodeFaults(faultlog.Paused, view.Paused, func(n *node) bool { return n.paused })...)
 	}

@@ -10,8 +10,8 @@ import (
 )
 
 // KeyStates returns the state of every multi-Region key in each Region that has a running node.
-func (w *Backend) KeyStates(context.Context) (all []adminapi.KeyState, _ error) {
-	for _, s := range w.regions {
+func (be *Backend) KeyStates(context.Context) (all []adminapi.KeyState, _ error) {
+	for _, s := range be.regions {
 		if running := slices.DeleteFunc(slices.Clone(s.nodes), (*node).inactive); len(running) > 0 {
 			all = append(all, newest(running).keyStates()...)
 		}
@@ -40,8 +40,8 @@ func (n *node) keyStates() (all []adminapi.KeyState) {
 
 // Members returns a key's state in every Region, including those that lack the key. It also reads stopped nodes,
 // because a fault can stop a Region before it has sent what a real one would have.
-func (w *Backend) Members(_ context.Context, keyID string) (all []adminapi.KeyState) {
-	for _, s := range w.regions {
+func (be *Backend) Members(_ context.Context, keyID string) (all []adminapi.KeyState) {
+	for _, s := range be.regions {
 		state := adminapi.KeyState{Region: s.name, KeyID: keyID}
 		newest(s.nodes).repl.View(func(v *keyengine.View) {
 			for _, ref := range v.WithID(keyID) {

@@ -32,8 +32,8 @@ type link struct {
 }
 
 // link combines faults as real nodes do: delays add up, and probabilities are independent.
-func (w *Backend) link(src, dst string) (l link) {
-	for _, f := range w.faults {
+func (be *Backend) link(src, dst string) (l link) {
+	for _, f := range be.faults {
 		if !f.applies(src, dst) {
 			continue
 		}
@@ -78,44 +78,44 @@ func (f activeFault) applies(src, dst string) bool {
 func (s *simRegion) endpoint() string { return cmp.Or(s.leaderName(), s.name) }
 
 // chance returns true with probability p.
-func (w *Backend) chance(p float64) bool { return p > 0 && w.random.Float64() < p }
+func (be *Backend) chance(p float64) bool { return p > 0 && be.random.Float64() < p }
 
 // enqueue schedules a packet for delivery, unless an injected Drop fault discards it.
-func (w *Backend) enqueue(p packet) {
-	p.sender, p.sentAt = p.src.endpoint(), w.time()
-	l := w.link(p.sender, p.dst.endpoint())
-	if w.chance(l.drop) {
+func (be *Backend) enqueue(p packet) {
+	p.sender, p.sentAt = p.src.endpoint(), be.time()
+	l := be.link(p.sender, p.dst.endpoint())
+	if be.chance(l.drop) {
 		return
 	}
-	w.sent++
-	p.seq, p.at = w.sent, w.time()+w.options.Latency+l.latency
+	be.sent++
+	p.seq, p.at = be.sent, be.time()+be.options.Latency+l.latency
 	if l.jitter > 0 {
-		p.at += time.Duration(w.random.Int64N(int64(2*l.jitter)+1)) - l.jitter
+		p.at += time.Duration(be.random.Int64N(int64(2*l.jitter)+1)) - l.jitter
 	}
-	w.inFlight = append(w.inFlight, p)
-	if w.chance(l.duplicate) {
-		w.sent++
-		p.seq = w.sent
-		w.inFlight = append(w.inFlight, p)
+	be.inFlight = append(be.inFlight, p)
+	if be.chance(l.duplicate) {
+		be.sent++
+		p.seq = be.sent
+		be.inFlight = append(be.inFlight, p)
 	}
 }
 
 // limitDelays shortens the trip of each packet in flight to the longest that its link now allows, so that no delay
 // outlasts its fault.
-func (w *Backend) limitDelays() {
-	for i, p := range w.inFlight {
-		l := w.link(p.sender, p.dst.endpoint())
-		w.inFlight[i].at = min(p.at, p.sentAt+w.options.Latency+l.latency+l.jitter)
+func (be *Backend) limitDelays() {
+	for i, p := range be.inFlight {
+		l := be.link(p.sender, p.dst.endpoint())
+		be.inFlight[i].at = min(p.at, p.sentAt+be.options.Latency+l.latency+l.jitter)
 	}
 }
 
 // deliver passes all due packets to their destination Regions in arrival order. Packets on a
 // partitioned or paused link are dropped silently. If the destination has no running leader, the
 // sender of a message receives relay.Lost.
-func (w *Backend) deliver(ctx context.Context) {
+func (be *Backend) deliver(ctx context.Context) {
 	var arrived []packet
-	w.inFlight = slices.DeleteFunc(w.inFlight, func(p packet) bool {
-		if p.at <= w.time() {
+	be.inFlight = slices.DeleteFunc(be.inFlight, func(p packet) bool {
+		if p.at <= be.time() {
 			arrived = append(arrived, p)
 			return true
 		}
@@ -128,7 +128,7 @@ func (w *Backend) deliver(ctx context.Context) {
 		return int(a.seq - b.seq)
 	})
 	for _, p := range arrived {
-		if w.partitioned(p.sender, p.dst.endpoint()) || w.settings.Pauses(p.src.name, p.dst.name) {
+		if be.partitioned(p.sender, p.dst.endpoint()) || be.settings.Pauses(p.src.name, p.dst.name) {
 			continue
 		}
 		if l := p.dst.leader(); l != nil && !l.inactive() {

@@ -15,15 +15,15 @@ import (
 
 // FenceLost implements world.Backend. Every other Region that has a leader records that the given
 // Region is permanently lost.
-func (w *Backend) FenceLost(ctx context.Context, region string, force bool) error {
-	lost := w.region(region)
+func (be *Backend) FenceLost(ctx context.Context, region string, force bool) error {
+	lost := be.region(region)
 	if lost == nil {
 		return fmt.Errorf("unknown Region %q", region)
 	}
 	if err := lost.checkDown(force); err != nil {
 		return err
 	}
-	for _, s := range w.regions {
+	for _, s := range be.regions {
 		if l := s.leader(); s != lost && l != nil {
 			if _, err := l.core.FenceLost(ctx, region, false); err != nil {
 				return asRejection(err)
@@ -35,13 +35,13 @@ func (w *Backend) FenceLost(ctx context.Context, region string, force bool) erro
 
 // ForcePromote makes a replica key the primary without the old primary's agreement. It implements
 // world.Backend.
-func (w *Backend) ForcePromote(ctx context.Context, account, key, region string, force bool) error {
-	s := w.region(region)
+func (be *Backend) ForcePromote(ctx context.Context, account, key, region string, force bool) error {
+	s := be.region(region)
 	if s == nil || s.leader() == nil {
 		return fmt.Errorf("the Region %q does not exist or has no leader", region)
 	}
 	ref := keyengine.Ref{Account: account, KeyID: key}
-	if old := w.region(s.leader().family(ref).Shared.Primary); old != nil && old != s {
+	if old := be.region(s.leader().family(ref).Shared.Primary); old != nil && old != s {
 		if err := old.checkDown(force); err != nil {
 			return err
 		}
@@ -75,11 +75,11 @@ func asRejection(err error) error {
 
 // Proxy changes the settings of the external key store (XKS) proxy for host. It implements
 // world.Backend.
-func (w *Backend) Proxy(_ context.Context, host string, change func(*xksproxy.Settings) error) error {
-	return w.proxies.Change(host, change)
+func (be *Backend) Proxy(_ context.Context, host string, change func(*xksproxy.Settings) error) error {
+	return be.proxies.Change(host, change)
 }
 
 // keyManager returns an XKS client that connects a custom key store to the in-memory proxies.
-func (w *Backend) keyManager(store keymanager.Settings) keymanager.Manager {
-	return xks.New(store, w.proxies.Options())
+func (be *Backend) keyManager(store keymanager.Settings) keymanager.Manager {
+	return xks.New(store, be.proxies.Options())
 }

@@ -68,18 +68,18 @@ type node struct {
 
 // newSimRegion creates a simulated Region and boots its nodes. Each node has its own store, to which
 // it applies one shared in-memory log. The caller must call applyFaults, which elects a leader.
-func newSimRegion(w *Backend, name string, ring *keyring.Ring) *simRegion {
+func newSimRegion(be *Backend, name string, ring *keyring.Ring) *simRegion {
 	s := &simRegion{
-		backend: w,
+		backend: be,
 		name:    name,
 		ring:    ring,
 		signers: map[string]*sigv4.Signer{},
 		place:   keyengine.Place{Partition: arn.PartitionOf(name), Region: name},
 	}
 	isOwn := func(region string) bool { return region == name }
-	s.verifier = &sigv4.Verifier{Credentials: w.iam.credentials(s.place.Partition), Now: w.wall, Regions: isOwn}
+	s.verifier = &sigv4.Verifier{Credentials: be.iam.credentials(s.place.Partition), Now: be.wall, Regions: isOwn}
 	var machines []eventlog.StateMachine
-	for i := range w.options.Nodes {
+	for i := range be.options.Nodes {
 		n := &node{region: s, index: i, name: fmt.Sprintf("%s/%d", name, i+1)}
 		onApply := func(changedRows [][]byte, seq uint64, record *eventlog.Record) {
 			if n.core.Region != nil { // once booted, the node must update its caches and replicate the change
@@ -87,7 +87,7 @@ func newSimRegion(w *Backend, name string, ring *keyring.Ring) *simRegion {
 				const wholeStateReplaced = false
 				n.core.OnApply(changedRows, erasedWrappingKeys, record.At, wholeStateReplaced)
 			}
-			if logged := w.options.OnLogRecord; logged != nil && seq > s.loggedSeq { // once per Region, not per node
+			if logged := be.options.OnLogRecord; logged != nil && seq > s.loggedSeq { // once per Region, not per node
 				s.loggedSeq = seq
 				logged(name, seq, record)
 			}
@@ -195,15 +195,15 @@ func (s *simRegion) flushUsage(ctx context.Context) {
 }
 
 // Act kills, stops, starts, restarts, pauses or resumes the target nodes. It implements world.Backend.
-func (w *Backend) Act(ctx context.Context, act world.Act, targets ...string) error {
+func (be *Backend) Act(ctx context.Context, act world.Act, targets ...string) error {
 	var nodes []*node
 	for _, target := range targets {
-		names, err := w.Resolve(ctx, target)
+		names, err := be.Resolve(ctx, target)
 		if err != nil {
 			return err
 		}
 		for _, name := range names {
-			nodes = append(nodes, w.nodesIn(name)...)
+			nodes = append(nodes, be.nodesIn(name)...)
 		}
 	}
 	for _, n := range nodes {
@@ -216,10 +216,10 @@ func (w *Backend) Act(ctx context.Context, act world.Act, targets ...string) err
 			n.paused = false
 		case world.Restart:
 			n.down, n.paused = true, false
-			w.applyFaults()
+			be.applyFaults()
 			n.boot()
 			n.down = false
-			w.applyFaults()
+			be.applyFaults()
 		case world.Start:
 			if n.down {
 				n.boot()
@@ -227,7 +227,7 @@ func (w *Backend) Act(ctx context.Context, act world.Act, targets ...string) err
 			n.down, n.paused = false, false
 		}
 	}
-	w.applyFaults()
+	be.applyFaults()
 
 	if act == world.Start || act == world.Restart { // on real nodes, these return once the nodes are ready
 		for _, n := range nodes {
@@ -238,6 +238,6 @@ func (w *Backend) Act(ctx context.Context, act world.Act, targets ...string) err
 }
 
 // generateID keeps the checksum out of key IDs. Lag delays depend on the ID, so a seed's results would change with it.
-func (w *Backend) generateID(_ string, b []byte) {
-	_, _ = w.ids.Read(b) // ChaCha8.Read never fails
+func (be *Backend) generateID(_ string, b []byte) {
+	_, _ = be.ids.Read(b) // ChaCha8.Read never fails
 }

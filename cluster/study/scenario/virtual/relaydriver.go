@@ -97,41 +97,41 @@ func (d *relayDriver) drainChanges(events []relay.Event) []relay.Event {
 
 // send attaches key material or anti-entropy entries to a relay message and puts it on the
 // simulated network.
-func (s *simRegion) send(l *node, m *relay.Message) {
+func (s *simRegion) send(n *node, m *relay.Message) {
 	p := packet{src: s, dst: s.backend.region(m.To)}
 	switch body := m.Body.(type) {
 	case *family.ReceiveRecord:
 		s.noteUse(p.dst)
-		m.Body, m.Rewrapped = s.attachMaterial(l, body)
+		m.Body, m.Rewrapped = s.attachMaterial(n, body)
 	case *family.ReceiveStatus:
 		status := *body
-		status.Materials, m.Rewrapped = s.unwrap(l, m.Ref, body.Materials)
+		status.Materials, m.Rewrapped = s.unwrap(n, m.Ref, body.Materials)
 		m.Body = &status
 	case relay.Compare:
-		p.entries = s.entries(l, m.To)
+		p.entries = s.entries(n, m.To)
 	}
 	p.event = m
 	s.backend.enqueue(p)
 }
 
 // respond sends the relay's response to the requesting Region under the original message ID.
-func (s *simRegion) respond(l *node, a *relay.Response) {
-	q := s.inbound[a.ID]
-	delete(s.inbound, a.ID)
-	a.ID = q.id
-	if a.Record != nil {
-		a.Record, a.Rewrapped = s.attachMaterial(l, a.Record)
+func (s *simRegion) respond(n *node, r *relay.Response) {
+	q := s.inbound[r.ID]
+	delete(s.inbound, r.ID)
+	r.ID = q.id
+	if r.Record != nil {
+		r.Record, r.Rewrapped = s.attachMaterial(n, r.Record)
 	}
-	s.backend.enqueue(packet{src: s, dst: q.from, event: a})
+	s.backend.enqueue(packet{src: s, dst: q.from, event: r})
 }
 
 // attachMaterial returns a copy of a replicated key record together with its unwrapped key
 // material. Materials that are no longer stored are omitted from both.
-func (s *simRegion) attachMaterial(l *node, r *family.ReceiveRecord) (*family.ReceiveRecord, keyMaterials) {
+func (s *simRegion) attachMaterial(n *node, r *family.ReceiveRecord) (*family.ReceiveRecord, keyMaterials) {
 	record := *r
 	var unwrapped keyMaterials
 	ref := keyengine.Ref{Account: r.Record.Account, KeyID: r.Record.KeyID}
-	record.Materials, unwrapped = s.unwrap(l, ref, r.Materials)
+	record.Materials, unwrapped = s.unwrap(n, ref, r.Materials)
 	return &record, unwrapped
 }
 
@@ -177,8 +177,8 @@ func (s *simRegion) sendSummaries(peer *simRegion, requestID uint64) {
 
 // entries returns anti-entropy summaries of the keys shared with Region to. The result is never
 // nil, because nil marks a packet that is not a comparison.
-func (s *simRegion) entries(l *node, to string) (entries []relay.Entry) {
-	l.repl.View(func(v *keyengine.View) { entries = relay.DescribeAll(s.name, to, v.Families()) })
+func (s *simRegion) entries(n *node, to string) (entries []relay.Entry) {
+	n.repl.View(func(v *keyengine.View) { entries = relay.DescribeAll(s.name, to, v.Families()) })
 	return entries
 }
 
@@ -192,14 +192,14 @@ func (s *simRegion) compareEntries(peer string, theirs []relay.Entry) (repairs [
 // unwrap decrypts the listed key materials. It skips any that are missing or cannot be decrypted,
 // and returns the IDs of the rest.
 func (s *simRegion) unwrap(
-	l *node, ref keyengine.Ref, ids []family.MaterialID,
+	n *node, ref keyengine.Ref, ids []family.MaterialID,
 ) (found []family.MaterialID, unwrapped keyMaterials) {
-	spec := l.family(ref).Shared.Spec
+	spec := n.family(ref).Shared.Spec
 	for _, id := range ids {
 		var leaf uint64
 		var wrapped []byte
 		var ok bool
-		l.repl.View(func(v *keyengine.View) { leaf, wrapped, ok = v.Secret(id) })
+		n.repl.View(func(v *keyengine.View) { leaf, wrapped, ok = v.Secret(id) })
 		if !ok {
 			continue
 		}
@@ -216,8 +216,8 @@ func (s *simRegion) unwrap(
 
 // wrap encrypts the key material received with a proposal under this Region's key ring, skipping
 // materials that the Region already has.
-func (s *simRegion) wrap(l *node, p *relay.Proposal) (materials []keyengine.NewMaterial, wrapped []eventlog.Secret) {
-	local := l.family(p.Ref)
+func (s *simRegion) wrap(n *node, p *relay.Proposal) (materials []keyengine.NewMaterial, wrapped []eventlog.Secret) {
+	local := n.family(p.Ref)
 	spec := local.Shared.Spec
 	if r, ok := p.Command.(family.ReceiveRecord); ok {
 		spec = r.Record.Spec

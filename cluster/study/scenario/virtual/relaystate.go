@@ -36,47 +36,47 @@ type relayState struct {
 var _ relay.State = relayState{}
 
 // Family returns this Region's state of a multi-Region key. It implements relay.State.
-func (a relayState) Family(ref keyengine.Ref) *family.MemberState { return a.family(ref) }
+func (s relayState) Family(ref keyengine.Ref) *family.MemberState { return s.family(ref) }
 
 // Obligations yields the keys with updates waiting to be replicated to a peer Region. It implements
 // relay.State.
-func (a relayState) Obligations(to string) iter.Seq[keyengine.Ref] {
+func (s relayState) Obligations(to string) iter.Seq[keyengine.Ref] {
 	var refs []keyengine.Ref
-	a.repl.View(func(v *keyengine.View) { refs = slices.Collect(v.Obligations(to)) })
+	s.repl.View(func(v *keyengine.View) { refs = slices.Collect(v.Obligations(to)) })
 	return slices.Values(refs)
 }
 
 // Life returns the life recorded for a Region. It implements relay.State.
-func (a relayState) Life(of string) (life uint64) {
-	if of == a.simRegion.name {
-		return a.repl.Life()
+func (s relayState) Life(of string) (life uint64) {
+	if of == s.simRegion.name {
+		return s.repl.Life()
 	}
-	a.repl.View(func(v *keyengine.View) { life = v.Peer(of) })
+	s.repl.View(func(v *keyengine.View) { life = v.Peer(of) })
 	return life
 }
 
 // Lives returns the life recorded for each peer Region. It implements relay.State.
-func (a relayState) Lives() (lives []family.Life) {
-	a.repl.View(func(v *keyengine.View) { lives = v.Lives() })
+func (s relayState) Lives() (lives []family.Life) {
+	s.repl.View(func(v *keyengine.View) { lives = v.Lives() })
 	return lives
 }
 
 // Levels returns the feature levels (format versions) of this Region and a peer. It implements
 // relay.State.
-func (a relayState) Levels(of string) (own, other uint32) {
-	a.repl.View(func(v *keyengine.View) { own, other = v.Level(), v.PeerLevel(of) })
+func (s relayState) Levels(of string) (own, other uint32) {
+	s.repl.View(func(v *keyengine.View) { own, other = v.Level(), v.PeerLevel(of) })
 	return own, other
 }
 
 // RejectReason returns why this Region rejects the replica or primary role that r assigns to it, or ""
 // if it accepts. It implements relay.State.
-func (a relayState) RejectReason(r *family.Record) (reason string, retryable bool) {
-	local := a.family(keyengine.Ref{Account: r.Account, KeyID: r.KeyID})
-	p, needsCheck := replication.PrecheckNeeded(a.simRegion.name, local, r)
+func (s relayState) RejectReason(r *family.Record) (reason string, retryable bool) {
+	local := s.family(keyengine.Ref{Account: r.Account, KeyID: r.KeyID})
+	p, needsCheck := replication.PrecheckNeeded(s.simRegion.name, local, r)
 	if !needsCheck {
 		return "", false
 	}
-	f := a.repl.Precheck(context.Background(), p)
+	f := s.repl.Precheck(context.Background(), p)
 	if f == nil {
 		return "", false
 	}
@@ -85,20 +85,20 @@ func (a relayState) RejectReason(r *family.Record) (reason string, retryable boo
 
 // Now returns the time on the Region's adjustable clock, in Unix milliseconds. It implements
 // relay.State.
-func (a relayState) Now() int64 { return a.repl.Now() }
+func (s relayState) Now() int64 { return s.repl.Now() }
 
 // DueTimes returns when the simulated replication delays allow a key's updates to be sent. It
 // implements relay.State.
-func (a relayState) DueTimes(ref keyengine.Ref, to string, c relay.AckedStatus) relay.DueTimes {
-	profile := a.backend.settings.Current().Lag
+func (s relayState) DueTimes(ref keyengine.Ref, to string, a relay.AckedStatus) relay.DueTimes {
+	profile := s.backend.settings.Current().Lag
 	if profile.Instant() {
 		return relay.DueTimes{}
 	}
-	return a.dates.DueTimes(&profile, a.simRegion.name, ref, a.family(ref), to, c, a.repl.Now())
+	return s.dates.DueTimes(&profile, s.simRegion.name, ref, s.family(ref), to, a, s.repl.Now())
 }
 
 // Paused reports whether replication with a peer Region is paused. It implements relay.State.
-func (a relayState) Paused(to string) bool { return a.backend.settings.Pauses(a.simRegion.name, to) }
+func (s relayState) Paused(to string) bool { return s.backend.settings.Pauses(s.simRegion.name, to) }
 
 // precheckTimeout is the longest round-trip time at which ReplicateKey or UpdatePrimaryRegion still
 // gets a response to its advance check (precheck) in the target Region.
@@ -177,8 +177,8 @@ func (r relayNotifier) Lag() []relay.Lag {
 
 // PendingKeys counts the keys that a Region has yet to replicate, plus its links that are down. It
 // implements world.Backend.
-func (w *Backend) PendingKeys(ctx context.Context, region string) (pending int, err error) {
-	s := w.region(region)
+func (be *Backend) PendingKeys(ctx context.Context, region string) (pending int, err error) {
+	s := be.region(region)
 	if s == nil || s.leader() == nil {
 		return 0, errUnreachable
 	}

@@ -31,12 +31,12 @@ const (
 
 // Call implements world.Backend. It signs the request and passes it to a node's production API
 // handler.
-func (w *Backend) Call(ctx context.Context, c world.Call) (world.Response, error) {
-	s := w.region(c.Region)
+func (be *Backend) Call(ctx context.Context, c world.Call) (world.Response, error) {
+	s := be.region(c.Region)
 	if s == nil {
 		return world.Response{}, fmt.Errorf("unknown Region %q", c.Region)
 	}
-	name := w.resolvePlace(ctx, c.Node)
+	name := be.resolvePlace(ctx, c.Node)
 	n := s.pickNode(name)
 	if n == nil {
 		s.reportNoResponse(ctx, c, name)
@@ -49,7 +49,7 @@ func (w *Backend) Call(ctx context.Context, c world.Call) (world.Response, error
 	if err != nil {
 		return world.Response{}, err
 	}
-	r, err := w.Signed(ctx, signer, c.Operation, c.Input,
+	r, err := be.Signed(ctx, signer, c.Operation, c.Input,
 		"Amz-Sdk-Invocation-Id", c.Invocation,
 		awsjson.ConsistencyHeader, c.Consistency,
 		awsjson.SessionHeader, c.Session,
@@ -93,22 +93,22 @@ func (s *simRegion) signer(c world.Call) (*sigv4.Signer, error) {
 
 // Signed builds a KMS request and signs it with the simulation's current time. The headers are
 // alternating names and values.
-func (w *Backend) Signed(
+func (be *Backend) Signed(
 	ctx context.Context, signer *sigv4.Signer, operation string, input []byte, headers ...string,
 ) (*http.Request, error) {
 	r, err := awsjson.NewRequest(ctx, "localhost:4566", operation, input, headers...)
 	if err != nil {
 		return nil, err
 	}
-	signer.Sign(r, input, w.wall())
+	signer.Sign(r, input, be.wall())
 	return r, nil
 }
 
 // Send serves an HTTP request like the cluster's gateway, routing it to the Region in its SigV4
 // credential scope.
-func (w *Backend) Send(r *http.Request) (*http.Response, error) {
+func (be *Backend) Send(r *http.Request) (*http.Response, error) {
 	name := sigv4.ScopeRegion(r)
-	s := w.region(name)
+	s := be.region(name)
 	if s == nil {
 		return nil, fmt.Errorf("unknown Region %q", name)
 	}

@@ -10,22 +10,22 @@ import (
 )
 
 // Resolve returns the nodes that a Region, a node or a role such as REGION/follower means now.
-func (w *Backend) Resolve(ctx context.Context, target string) ([]string, error) {
+func (be *Backend) Resolve(ctx context.Context, target string) ([]string, error) {
 	region, _, _ := strings.Cut(target, "/")
-	s := w.region(region)
+	s := be.region(region)
 	if s != nil && (noderole.Of(target) != "" || target == s.leaderName()) {
 		s.reportElection(ctx)
 	}
 	if s != nil && noderole.Of(target) != "" {
 		return noderole.Resolve(ctx, target, noderole.Facts{
 			Leader:         s.leaderName(),
-			Nodes:          w.Nodes(region),
-			IsRunningVoter: func(name string) bool { return !w.nodesIn(name)[0].inactive() },
+			Nodes:          be.Nodes(region),
+			IsRunningVoter: func(name string) bool { return !be.nodesIn(name)[0].inactive() },
 		})
 	}
 
 	var names []string
-	for _, n := range w.nodesIn(target) {
+	for _, n := range be.nodesIn(target) {
 		names = append(names, n.name)
 	}
 	if names == nil {
@@ -36,15 +36,15 @@ func (w *Backend) Resolve(ctx context.Context, target string) ([]string, error) 
 
 // ConfirmedLeader returns the Region's leader, or "" if it has none. A simulated leader steps down as soon as it loses
 // its majority. The term is always 0, because the simulation does not run Raft.
-func (w *Backend) ConfirmedLeader(ctx context.Context, region string) (name string, term uint64) {
-	s := w.region(region)
+func (be *Backend) ConfirmedLeader(ctx context.Context, region string) (name string, term uint64) {
+	s := be.region(region)
 	if s == nil {
 		return "", 0
 	}
 	if s.leader() == nil {
 		for _, n := range s.nodes {
 			if n.led && !n.down { // a real one would try to confirm its leadership
-				w.waitUntil(n.realLostAt + stepDownTime)
+				be.waitUntil(n.realLostAt + stepDownTime)
 			}
 		}
 		return "", 0
@@ -65,11 +65,11 @@ func (s *simRegion) leaderName() string {
 
 // resolvePlace replaces a role with the name of its node. It returns any other place, or a role that no single node
 // has, unchanged.
-func (w *Backend) resolvePlace(ctx context.Context, place string) string {
+func (be *Backend) resolvePlace(ctx context.Context, place string) string {
 	if noderole.Of(place) == "" {
 		return place
 	}
-	names, err := w.Resolve(ctx, place)
+	names, err := be.Resolve(ctx, place)
 	if err != nil || len(names) > 1 {
 		return place
 	}

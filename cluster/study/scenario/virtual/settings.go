@@ -13,33 +13,33 @@ import (
 // replication is paused, the relay sends nothing and the simulated network drops arriving packets.
 
 // SetLag activates a profile of replication delays. It implements world.Backend.
-func (w *Backend) SetLag(_ context.Context, p lagprofile.Profile) error {
-	return w.updateSettings(func(d *replication.Settings) { d.Lag = p })
+func (be *Backend) SetLag(_ context.Context, p lagprofile.Profile) error {
+	return be.updateSettings(func(s *replication.Settings) { s.Lag = p })
 }
 
 // PauseSync pauses or resumes replication to and from a Region. It implements world.Backend.
-func (w *Backend) PauseSync(_ context.Context, region string, paused bool) error {
+func (be *Backend) PauseSync(_ context.Context, region string, paused bool) error {
 	regions := []string{region}
 	if region == "" {
-		regions = w.Regions()
+		regions = be.Regions()
 	}
-	return w.updateSettings(func(d *replication.Settings) {
-		d.Paused = slices.DeleteFunc(slices.Clone(d.Paused), func(r string) bool { return slices.Contains(regions, r) })
+	return be.updateSettings(func(s *replication.Settings) {
+		s.Paused = slices.DeleteFunc(slices.Clone(s.Paused), func(r string) bool { return slices.Contains(regions, r) })
 		if paused {
-			d.Paused = slices.Sorted(slices.Values(append(d.Paused, regions...)))
+			s.Paused = slices.Sorted(slices.Values(append(s.Paused, regions...)))
 		}
 	})
 }
 
-func (w *Backend) updateSettings(change func(*replication.Settings)) error {
-	d := w.settings.Current()
+func (be *Backend) updateSettings(change func(*replication.Settings)) error {
+	d := be.settings.Current()
 	d.Format, d.Version = replication.SettingsFormat, d.Version+1
 	change(&d)
-	for _, s := range w.regions {
+	for _, s := range be.regions {
 		s.settingsChanged = true
 	}
-	defer w.recordFaults()
-	return w.settings.Set(d)
+	defer be.recordFaults()
+	return be.settings.Set(d)
 }
 
 // recordChanges records when multi-Region keys changed, because the configured replication delays

@@ -12,21 +12,21 @@ import (
 
 // Status returns the simulation's state in the format of `meridian status`. The simulation has no
 // processes, so it invents process IDs: zero would mean not running.
-func (w *Backend) Status(context.Context) (view.Status, error) {
+func (be *Backend) Status(context.Context) (view.Status, error) {
 	s := view.Status{
 		ClusterID:          clusterID,
-		ClockOffsetSeconds: w.offset / 1000, // from milliseconds
+		ClockOffsetSeconds: be.offset / 1000, // from milliseconds
 		SupervisorPID:      1,
 		GatewayPID:         1,
 		Faults:             []fault.Rule{},
 		PendingLinks:       view.Lags{}, // the links between Regions that have keys to replicate
 	}
-	settings := w.settings.Current()
+	settings := be.settings.Current()
 	s.LagProfile, s.SyncPaused = settings.Lag.Name, settings.Paused
-	for _, f := range w.faults {
+	for _, f := range be.faults {
 		s.Faults = append(s.Faults, f.rule())
 	}
-	for i, r := range w.regions {
+	for i, r := range be.regions {
 		region := view.RegionStatus{Region: r.name, Life: 1} // no log is ever lost here
 		leader := r.leader()
 		if leader != nil {
@@ -60,8 +60,8 @@ func (w *Backend) Status(context.Context) (view.Status, error) {
 
 // Serves returns an error if the Region has no leader to serve requests. The returned latency is
 // always zero, because simulated requests take no time.
-func (w *Backend) Serves(_ context.Context, region string) (time.Duration, error) {
-	if s := w.region(region); s == nil || s.leader() == nil {
+func (be *Backend) Serves(_ context.Context, region string) (time.Duration, error) {
+	if s := be.region(region); s == nil || s.leader() == nil {
 		return 0, errors.New("no leader in Region " + region)
 	}
 	return 0, nil
@@ -69,8 +69,8 @@ func (w *Backend) Serves(_ context.Context, region string) (time.Duration, error
 
 // AllKeyStates returns the state of every key, including its aliases, in each Region that has a
 // running leader. It also returns the names of the other Regions.
-func (w *Backend) AllKeyStates() (all []adminapi.KeyState, unreachable []string) {
-	for _, s := range w.regions {
+func (be *Backend) AllKeyStates() (all []adminapi.KeyState, unreachable []string) {
+	for _, s := range be.regions {
 		l := s.leader()
 		if l == nil || l.inactive() {
 			unreachable = append(unreachable, s.name)

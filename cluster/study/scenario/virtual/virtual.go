@@ -129,9 +129,9 @@ func New(o Options) (*Backend, error) {
 
 // Events calls visit for each event logged since the previous call. It does nothing unless
 // Options.BufferEvents is set.
-func (w *Backend) Events(_ context.Context, visit func(*timeline.Entry) error) error {
-	for w.events != nil {
-		e, ok := w.events.Next(timeline.WaitNone)
+func (be *Backend) Events(_ context.Context, visit func(*timeline.Entry) error) error {
+	for be.events != nil {
+		e, ok := be.events.Next(timeline.WaitNone)
 		if !ok {
 			break
 		}
@@ -143,14 +143,14 @@ func (w *Backend) Events(_ context.Context, visit func(*timeline.Entry) error) e
 }
 
 // Name returns the backend's name for the --world flag. It implements world.Backend.
-func (w *Backend) Name() string { return "sim" }
+func (be *Backend) Name() string { return "sim" }
 
 // Regions returns the Region names in configuration order. It implements world.Backend.
-func (w *Backend) Regions() []string { return slices.Clone(w.options.Regions) }
+func (be *Backend) Regions() []string { return slices.Clone(be.options.Regions) }
 
 // Nodes returns the names of a Region's nodes. It implements world.Backend.
-func (w *Backend) Nodes(region string) (names []string) {
-	if s := w.region(region); s != nil {
+func (be *Backend) Nodes(region string) (names []string) {
+	if s := be.region(region); s != nil {
 		for _, n := range s.nodes {
 			names = append(names, n.name)
 		}
@@ -171,35 +171,35 @@ func (*Backend) Supports(f world.Feature) error {
 
 // Close implements world.Backend. It stops the external key store proxies, the simulation's only
 // background work.
-func (w *Backend) Close() error { return w.proxies.Close() }
+func (be *Backend) Close() error { return be.proxies.Close() }
 
 // Now returns the time elapsed since the backend started. It implements world.Backend.
-func (w *Backend) Now() time.Duration { return w.time() - w.start }
+func (be *Backend) Now() time.Duration { return be.time() - be.start }
 
 // time returns the virtual time since the simulation was created.
-func (w *Backend) time() time.Duration { return time.Duration(w.now.Load()) }
+func (be *Backend) time() time.Duration { return time.Duration(be.now.Load()) }
 
 // wall returns the virtual wall-clock time, which all nodes share.
-func (w *Backend) wall() time.Time { return epoch().Add(w.time()) }
+func (be *Backend) wall() time.Time { return epoch().Add(be.time()) }
 
 // RegionTime returns the clock used for key dates, in Unix milliseconds: the wall-clock time plus
 // all calls to Advance.
-func (w *Backend) RegionTime() int64 { return w.wall().UnixMilli() + w.offset }
+func (be *Backend) RegionTime() int64 { return be.wall().UnixMilli() + be.offset }
 
 // RunInterval implements world.Backend by running one simulation tick.
-func (w *Backend) RunInterval(ctx context.Context) error {
-	w.tick(ctx)
+func (be *Backend) RunInterval(ctx context.Context) error {
+	be.tick(ctx)
 	return ctx.Err()
 }
 
 // tick advances virtual time by one step. It runs periodic work, delivers due
 // packets, drives each Region's replication, and calls the Meanwhile callbacks.
-func (w *Backend) tick(ctx context.Context) {
-	prev := w.time()
+func (be *Backend) tick(ctx context.Context) {
+	prev := be.time()
 	now := prev + tick
-	w.now.Store(int64(now))
-	w.removeFaults(func(f activeFault) bool { return f.For > 0 && now >= f.since+f.For })
-	for _, s := range w.regions {
+	be.now.Store(int64(now))
+	be.removeFaults(func(f activeFault) bool { return f.For > 0 && now >= f.since+f.For })
+	for _, s := range be.regions {
 		if now/dueEvery != prev/dueEvery {
 			s.runDue(ctx)
 		}
@@ -207,45 +207,45 @@ func (w *Backend) tick(ctx context.Context) {
 			s.flushUsage(ctx)
 		}
 	}
-	w.deliver(ctx)
-	for _, s := range w.regions {
+	be.deliver(ctx)
+	for _, s := range be.regions {
 		s.driveRelay(ctx)
 	}
-	w.runCallbacks(ctx)
+	be.runCallbacks(ctx)
 }
 
 // runCallbacks calls each function registered with Meanwhile once.
-func (w *Backend) runCallbacks(ctx context.Context) {
-	if w.inCallback { // prevent recursion when a callback itself calls RunInterval
+func (be *Backend) runCallbacks(ctx context.Context) {
+	if be.inCallback { // prevent recursion when a callback itself calls RunInterval
 		return
 	}
-	w.inCallback = true
-	defer func() { w.inCallback = false }()
-	for _, f := range slices.Clone(w.callbacks) {
+	be.inCallback = true
+	defer func() { be.inCallback = false }()
+	for _, f := range slices.Clone(be.callbacks) {
 		(*f)(ctx)
 	}
 }
 
 // Meanwhile implements world.Backend. It calls f synchronously: immediately, on every tick, and once
 // more in stop.
-func (w *Backend) Meanwhile(ctx context.Context, f func(context.Context)) (stop func()) {
+func (be *Backend) Meanwhile(ctx context.Context, f func(context.Context)) (stop func()) {
 	p := &f
-	w.callbacks = append(w.callbacks, p)
-	w.runCallbacks(ctx)
+	be.callbacks = append(be.callbacks, p)
+	be.runCallbacks(ctx)
 	return func() {
-		w.runCallbacks(ctx)
-		w.callbacks = slices.DeleteFunc(w.callbacks, func(other *func(context.Context)) bool { return other == p })
+		be.runCallbacks(ctx)
+		be.callbacks = slices.DeleteFunc(be.callbacks, func(other *func(context.Context)) bool { return other == p })
 	}
 }
 
 // requestID returns the next deterministic request ID.
-func (w *Backend) requestID() string {
-	w.requests++
-	return fmt.Sprintf("request-%d", w.requests)
+func (be *Backend) requestID() string {
+	be.requests++
+	return fmt.Sprintf("request-%d", be.requests)
 }
 
-func (w *Backend) region(region string) *simRegion {
-	for _, s := range w.regions {
+func (be *Backend) region(region string) *simRegion {
+	for _, s := range be.regions {
 		if s.name == region {
 			return s
 		}
@@ -265,78 +265,78 @@ type activeFault struct {
 
 // Fault injects a network fault. A Region elects a leader only once all links of a list have changed. It implements
 // world.Backend.
-func (w *Backend) Fault(ctx context.Context, f world.Fault) error {
-	ends, err := faultspec.Expand(ctx, f.From, f.To, w.Resolve)
+func (be *Backend) Fault(ctx context.Context, f world.Fault) error {
+	ends, err := faultspec.Expand(ctx, f.From, f.To, be.Resolve)
 	if err != nil {
 		return err
 	}
 	named := faultspec.Key(f.From, f.To)
 	for _, l := range ends.Links {
 		f.From, f.To = l[0], l[1]
-		w.faults = slices.DeleteFunc(w.faults, func(old activeFault) bool {
+		be.faults = slices.DeleteFunc(be.faults, func(old activeFault) bool {
 			sameDirection := old.OneWay == f.OneWay && (!f.OneWay || old.From == f.From)
 			return old.Kind == f.Kind && l.Joins(old.From, old.To) && sameDirection
 		})
-		w.faults = append(w.faults, activeFault{
+		be.faults = append(be.faults, activeFault{
 			Fault:     f,
-			since:     w.time(),
-			realSince: w.realTime(),
+			since:     be.time(),
+			realSince: be.realTime(),
 			named:     named,
 			roles:     ends.Roles,
 		})
 	}
-	w.limitDelays()
-	w.applyFaults()
+	be.limitDelays()
+	be.applyFaults()
 	return nil
 }
 
 // Heal removes the network faults between a and b, or all of them if both are empty. It implements
 // world.Backend.
-func (w *Backend) Heal(ctx context.Context, a, b string) error {
+func (be *Backend) Heal(ctx context.Context, a, b string) error {
 	// A role may have meant another node when the fault was injected.
 	hasSameNames := func(f activeFault) bool { return f.named == faultspec.Key(a, b) }
-	for _, f := range w.faults {
+	for _, f := range be.faults {
 		if hasSameNames(f) {
 			noderole.RecordAll(ctx, f.roles)
 		}
 	}
-	isNamed := slices.ContainsFunc(w.faults, hasSameNames)
-	w.removeFaults(hasSameNames)
+	isNamed := slices.ContainsFunc(be.faults, hasSameNames)
+	be.removeFaults(hasSameNames)
 
-	ends, err := faultspec.Expand(ctx, a, b, w.Resolve) // no links if a role has no node
+	ends, err := faultspec.Expand(ctx, a, b, be.Resolve) // no links if a role has no node
 	if _, invalid := errors.AsType[faultspec.EndsError](err); invalid && !isNamed && faultspec.HasList(a, b) {
 		return err
 	}
-	w.removeFaults(func(f activeFault) bool { return (a == "" && b == "") || ends.Joins(f.From, f.To) })
+	be.removeFaults(func(f activeFault) bool { return (a == "" && b == "") || ends.Joins(f.From, f.To) })
 	return nil
 }
 
-func (w *Backend) removeFaults(match func(activeFault) bool) {
-	if slices.ContainsFunc(w.faults, match) {
-		w.faults = slices.DeleteFunc(w.faults, match)
-		w.limitDelays()
-		w.applyFaults()
+func (be *Backend) removeFaults(match func(activeFault) bool) {
+	if slices.ContainsFunc(be.faults, match) {
+		be.faults = slices.DeleteFunc(be.faults, match)
+		be.limitDelays()
+		be.applyFaults()
 	}
 }
 
 // WipeBroker drops all messages in flight between Regions. It implements world.Backend.
-func (w *Backend) WipeBroker(context.Context) error {
-	w.inFlight = nil
+func (be *Backend) WipeBroker(context.Context) error {
+	be.inFlight = nil
 	return nil
 }
 
 // applyFaults updates every Region's replicated log after a change to network faults or node
 // processes.
-func (w *Backend) applyFaults() {
-	w.recordFaults()
-	for _, s := range w.regions {
+func (be *Backend) applyFaults() {
+	be.recordFaults()
+	for _, s := range be.regions {
 		s.applyFaults()
 	}
 }
 
 // nodesIn returns all nodes of the named Region, or the single named node.
-func (w *Backend) nodesIn(place string) (nodes []*node) {
-	for _, s := range w.regions {
+func (be *Backend) nodesIn(place string) (nodes []*node) {
+	for _, s := range be.regions {
 		for _, n := range s.nodes {
 			if place == s.name || place == n.name {
 				nodes = append(nodes, n)
@@ -347,4 +347,4 @@ func (w *Backend) nodesIn(place string) (nodes []*node) {
 }
 
 // partitioned reports whether a partition blocks traffic from src to dst.
-func (w *Backend) partitioned(src, dst string) bool { return w.link(src, dst).partitioned }
+func (be *Backend) partitioned(src, dst string) bool { return be.link(src, dst).partitioned }

@@ -39,63 +39,63 @@ func newFixture(t *testing.T, nodes int) fixture {
 }
 
 // request sends a KMS request to a Region or node and fails the test on a backend error.
-func (w fixture) request(place, operation, consistency, input string) world.Response {
-	w.t.Helper()
+func (f fixture) request(place, operation, consistency, input string) world.Response {
+	f.t.Helper()
 	c := world.Call{Region: place, Operation: operation, Input: json.RawMessage(input), Consistency: consistency}
 	if region, _, ok := strings.Cut(place, "/"); ok {
 		c.Region, c.Node = region, place
 	}
-	a, err := w.Call(w.t.Context(), c)
+	a, err := f.Call(f.t.Context(), c)
 	if err != nil {
-		w.t.Fatal(err)
+		f.t.Fatal(err)
 	}
 	return a
 }
 
 // create creates a multi-Region key in us-east-1 and returns its ID.
-func (w fixture) create() string {
-	w.t.Helper()
+func (f fixture) create() string {
+	f.t.Helper()
 	var out struct{ KeyMetadata struct{ KeyID string } }
-	w.must(json.Unmarshal(w.request(east, "CreateKey", "", `{"MultiRegion":true}`).Output, &out))
+	f.must(json.Unmarshal(f.request(east, "CreateKey", "", `{"MultiRegion":true}`).Output, &out))
 	return out.KeyMetadata.KeyID
 }
 
 // state returns the KeyState from DescribeKey, or the error code if the request fails.
-func (w fixture) state(place, consistency, key string) string {
-	w.t.Helper()
-	a := w.request(place, "DescribeKey", consistency, fmt.Sprintf(`{"KeyId":%q}`, key))
+func (f fixture) state(place, consistency, key string) string {
+	f.t.Helper()
+	a := f.request(place, "DescribeKey", consistency, fmt.Sprintf(`{"KeyId":%q}`, key))
 	var out struct{ KeyMetadata struct{ KeyState string } }
 	if a.Code == "" {
-		w.must(json.Unmarshal(a.Output, &out))
+		f.must(json.Unmarshal(a.Output, &out))
 	}
 	return a.Code + out.KeyMetadata.KeyState
 }
 
-func (w fixture) replicate(key string) {
-	w.t.Helper()
-	if a := w.request(east, "ReplicateKey", "", fmt.Sprintf(`{"KeyId":%q,"ReplicaRegion":%q}`, key, west)); a.Code != "" {
-		w.t.Fatal(a)
+func (f fixture) replicate(key string) {
+	f.t.Helper()
+	if a := f.request(east, "ReplicateKey", "", fmt.Sprintf(`{"KeyId":%q,"ReplicaRegion":%q}`, key, west)); a.Code != "" {
+		f.t.Fatal(a)
 	}
 }
 
-func (w fixture) pass(d time.Duration) {
-	w.t.Helper()
-	for until := w.Now() + d; w.Now() < until; {
-		w.must(w.RunInterval(w.t.Context()))
+func (f fixture) pass(d time.Duration) {
+	f.t.Helper()
+	for until := f.Now() + d; f.Now() < until; {
+		f.must(f.RunInterval(f.t.Context()))
 	}
 }
 
-func (w fixture) must(err error) {
-	w.t.Helper()
+func (f fixture) must(err error) {
+	f.t.Helper()
 	if err != nil {
-		w.t.Fatal(err)
+		f.t.Fatal(err)
 	}
 }
 
-func (w fixture) checkState(place, consistency, key, want string) {
-	w.t.Helper()
-	if got := w.state(place, consistency, key); got != want {
-		w.t.Errorf("at %v, DescribeKey in %s returned %s, want %s", w.Now(), place, got, want)
+func (f fixture) checkState(place, consistency, key, want string) {
+	f.t.Helper()
+	if got := f.state(place, consistency, key); got != want {
+		f.t.Errorf("at %v, DescribeKey in %s returned %s, want %s", f.Now(), place, got, want)
 	}
 }
 

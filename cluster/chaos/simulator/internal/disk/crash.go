@@ -64,14 +64,14 @@ func (c *crash) run(to, from string) error {
 	return nil
 }
 
-// detachAll detaches n and everything that is durably below it.
-func (c *crash) detachAll(n *inode, seen map[*inode]bool) {
-	if seen[n] {
+// detachAll detaches in and everything that is durably below it.
+func (c *crash) detachAll(in *inode, seen map[*inode]bool) {
+	if seen[in] {
 		return
 	}
-	seen[n] = true
-	c.detach(n)
-	for _, child := range n.entries {
+	seen[in] = true
+	c.detach(in)
+	for _, child := range in.entries {
 		c.detachAll(child, seen)
 	}
 }
@@ -123,7 +123,7 @@ func (c *crash) survivingEntries(dir *inode, name string) (map[string]*inode, er
 			c.dropped = append(c.dropped, describeChange(before, after)+" of "+filepath.Join(name, base))
 		}
 	}
-	maps.DeleteFunc(entries, func(_ string, n *inode) bool { return n == nil })
+	maps.DeleteFunc(entries, func(_ string, in *inode) bool { return in == nil })
 	return entries, nil
 }
 
@@ -138,23 +138,23 @@ func describeChange(before, after *inode) string {
 }
 
 // writeFile writes a file, whose path below the root is name. Sectors that were never written read as zeros.
-func (c *crash) writeFile(n *inode, name string) error {
+func (c *crash) writeFile(in *inode, name string) error {
 	path := filepath.Join(c.root, name)
-	if first, ok := c.copies[n]; ok {
+	if first, ok := c.copies[in]; ok {
 		return os.Link(first, path)
 	}
-	c.copies[n] = path
-	present, err := n.read()
+	c.copies[in] = path
+	present, err := in.read()
 	if err != nil {
 		return err
 	}
 	size := len(present)
-	if size != len(n.data) && !c.keep() {
-		size = len(n.data)
+	if size != len(in.data) && !c.keep() {
+		size = len(in.data)
 		c.dropped = append(c.dropped, fmt.Sprintf("the change from %d to %d bytes of %s", size, len(present), name))
 	}
 	data := make([]byte, size)
-	copy(data, n.data)
+	copy(data, in.data)
 	changed, lost := 0, 0
 	for at := 0; at < min(size, len(present)); at += sectorSize {
 		end := min(at+sectorSize, size, len(present))

@@ -119,8 +119,8 @@ func (t *Tracker) inodeAt(path string) (*inode, error) {
 	return n, t.attach(n, path)
 }
 
-// attach makes n stand for the real file at path.
-func (t *Tracker) attach(n *inode, path string) error {
+// attach makes in stand for the real file at path.
+func (t *Tracker) attach(in *inode, path string) error {
 	file, err := os.Open(path)
 	if err != nil {
 		return err
@@ -129,19 +129,19 @@ func (t *Tracker) attach(n *inode, path string) error {
 	if err := syscall.Fstat(int(file.Fd()), &stat); err != nil {
 		return errors.Join(err, file.Close())
 	}
-	n.id, n.file = idOf(&stat), file
-	t.inodes[n.id] = n
+	in.id, in.file = idOf(&stat), file
+	t.inodes[in.id] = in
 	return nil
 }
 
-// detach stops following the real file. n keeps its durable state, and has no unsynced changes.
-func (t *Tracker) detach(n *inode) {
-	if n.file == nil {
+// detach stops following the real file. in keeps its durable state, and has no unsynced changes.
+func (t *Tracker) detach(in *inode) {
+	if in.file == nil {
 		return
 	}
-	delete(t.inodes, n.id)
-	n.file.Close() // it is open only for reading
-	n.file = nil
+	delete(t.inodes, in.id)
+	in.file.Close() // it is open only for reading
+	in.file = nil
 }
 
 // sweep releases the deleted files that no power loss can bring back, which would exhaust the descriptors.
@@ -162,24 +162,24 @@ func (t *Tracker) sweep() {
 	t.sweepAt = 2*len(t.inodes) + 64
 }
 
-func (t *Tracker) sync(n *inode) (err error) {
-	if n.entries != nil {
-		n.entries, err = t.list(n)
+func (t *Tracker) sync(in *inode) (err error) {
+	if in.entries != nil {
+		in.entries, err = t.list(in)
 		return err
 	}
-	written := n.written
-	n.written = nil
-	info, err := n.file.Stat()
+	written := in.written
+	in.written = nil
+	info, err := in.file.Stat()
 	if err != nil {
 		return err
 	}
 	unknown := slices.ContainsFunc(written, func(s span) bool { return s.offset == anywhere })
-	if unknown || info.Size() != int64(len(n.data)) {
-		n.data, err = n.read()
+	if unknown || info.Size() != int64(len(in.data)) {
+		in.data, err = in.read()
 		return err
 	}
 	for _, s := range written { // bbolt changes a few pages of a file that would be slow to read
-		if _, err := n.file.ReadAt(n.data[s.offset:s.offset+s.length], s.offset); err != nil {
+		if _, err := in.file.ReadAt(in.data[s.offset:s.offset+s.length], s.offset); err != nil {
 			return err
 		}
 	}
@@ -187,11 +187,11 @@ func (t *Tracker) sync(n *inode) (err error) {
 }
 
 // read returns the present content of a file, synced or not.
-func (n *inode) read() ([]byte, error) {
-	if n.file == nil {
-		return n.data, nil
+func (in *inode) read() ([]byte, error) {
+	if in.file == nil {
+		return in.data, nil
 	}
-	return os.ReadFile(procPath(int(n.file.Fd())))
+	return os.ReadFile(procPath(int(in.file.Fd())))
 }
 
 // list returns the present files and subdirectories of a directory, synced or not.

@@ -7,7 +7,7 @@ import (
 	"github.com/meridian-kms/meridian/region/adminapi"
 )
 
-// This file lets `meridian explain` say what `meridian doctor` does about the keys that returned after a recovery.
+// This file lets `meridian explain` say what `meridian doctor` does about the keys that returned to a Region.
 
 // ReturnedKeyAdvice returns the warnings of [Diagnose] about those keys.
 func (c *Cluster) ReturnedKeyAdvice(ctx context.Context) (advice []string) {
@@ -20,7 +20,7 @@ func (c *Cluster) ReturnedKeyAdvice(ctx context.Context) (advice []string) {
 // LostPolicy reports whether a key has returned to a Region without its policy, and still has the default one.
 func (c *Cluster) LostPolicy(ctx context.Context, region string, key keyengine.Ref) (lost bool) {
 	r, ok := c.snapshot().Region(region)
-	if !ok || r.Life <= 1 {
+	if !ok {
 		return false
 	}
 	c.eachKeyOf(ctx, r, func(ref keyengine.Ref, line adminapi.KeyListing) {

@@ -29,7 +29,7 @@ func (f *failure) wrongState(ctx context.Context) Explanation {
 
 	e := because("Key %s was %s in %s.", s.KeyID, s.Own.State, s.Region).and(f.origin(ctx, s))
 	ref := keyengine.Ref{Account: s.Shared.Account, KeyID: s.KeyID}
-	if s.Own.State != keystate.Enabled && f.doctor.LostPolicy(ctx, s.Region, ref) {
+	if s.Shared.MultiRegion && s.Own.State != keystate.Enabled && f.doctor.LostPolicy(ctx, s.Region, ref) {
 		return e.and("It has returned from another Region with the default policy, which admits the whole account.").
 			then("Do not make it usable before it has its own policy.")
 	}

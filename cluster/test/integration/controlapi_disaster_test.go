@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"os"
 	"path"
+	"path/filepath"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -62,7 +63,7 @@ func TestExplainWhileRegionIsDown(t *testing.T) {
 		ex.fails(kmsapi.KMSInternalException, root, east, "ListKeys", object{}, "met these faults: us-east-1 is killed")
 		ex.wantExplained("", down)
 		ex.want("POST /nodes/start", `{"nodes": ["us-east-1"]}`, http.StatusOK, "")
-		ex.wantExplained("", "cause: The request met these faults: us-east-1 is killed")
+		ex.wantExplained("", `cause: The request met these faults: us-east-1 is killed[^;]*next: `)
 
 		ex.want("POST /regions/us-east-1/stop", "{}", http.StatusNoContent, "")
 		ex.fails(kmsapi.KMSInternalException, root, east, "ListKeys", object{}, "meridian start us-east-1")
@@ -103,6 +104,36 @@ func TestExplainAfterRecovery(t *testing.T) {
 
 		ex.kms("", root, east, "PutKeyPolicy", with(key, "Policy", `{"Statement": [`+allowRoot+`]}`))
 		ex.fails(kmsapi.DisabledException, root, east, "Encrypt", encrypt, "next: Call EnableKey in us-east-1")
+	})
+}
+
+// The lost replica returns without any recovery.
+func TestExplainAfterOlderFilesArePutBack(t *testing.T) {
+	withVirtualNodes(t, 1, []string{east, west}, func(ex explainer) {
+		t, c := ex.t, ex.c
+		dir, err := filepath.EvalSymlinks(string(c.Dir.Node(east + "/1")))
+		kmstest.OK(t, err)
+		older := t.TempDir()
+		kmstest.OK(t, c.Stop(t.Context(), east+"/1"))
+		kmstest.OK(t, os.CopyFS(older, os.DirFS(dir)))
+		kmstest.OK(t, c.Start(t.Context(), east+"/1"))
+
+		key := object{"KeyId": ex.kms("", root, west, "CreateKey", object{"MultiRegion": true})("KeyMetadata.KeyId")}
+		ex.kms("", root, west, "ReplicateKey", with(key, "ReplicaRegion", east))
+		time.Sleep(10 * time.Second)
+		kmstest.OK(t, c.Stop(t.Context(), east+"/1"))
+		kmstest.OK(t, os.RemoveAll(dir))
+		kmstest.OK(t, os.CopyFS(dir, os.DirFS(older)))
+		for _, secret := range []string{"root.key", "keystore"} { // CopyFS does not keep modes
+			kmstest.OK(t, os.Chmod(filepath.Join(dir, secret), 0o600))
+		}
+		kmstest.OK(t, os.RemoveAll(c.Dir.Watermarks())) // or the node would not start
+		kmstest.OK(t, c.Start(t.Context(), east+"/1"))
+		time.Sleep(10 * time.Minute)
+
+		encrypt := with(key, "Plaintext", "eA==")
+		ex.fails(kmsapi.DisabledException, root, east, "Encrypt", encrypt, "default policy.*next: Do not")
+		ex.wantNoAdvice("EnableKey")
 	})
 }
 

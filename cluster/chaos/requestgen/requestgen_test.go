@@ -290,3 +290,16 @@ func TestListAliasesNamesKeyOnRequest(t *testing.T) {
 		t.Errorf("without a variant, %d of %d requests name the key, want some", n, steps)
 	}
 }
+
+func TestPrerequisiteIsNeededOnce(t *testing.T) {
+	s := newStub(t)
+	k := s.Create(t.Context(), Spec{Account: owner}, Step{Region: east})
+	if got := k.Prerequisite("Decrypt"); got != "Encrypt" {
+		t.Errorf("Decrypt of a new key needs %q, want Encrypt", got)
+	}
+	s.output = object{"CiphertextBlob": "eA=="}
+	s.Do(t.Context(), k, Step{Operation: "Encrypt", Region: east})
+	if got := k.Prerequisite("Decrypt"); got != "" {
+		t.Errorf("Decrypt after Encrypt needs %q, want nothing", got)
+	}
+}

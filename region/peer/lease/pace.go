@@ -35,7 +35,7 @@ type pace struct {
 // slow reports whether the node must get no lease.
 func (p *pace) slow() bool { return p.lagging || p.stalling }
 
-// updatePace takes a round-trip time from m, if the node sent m as soon as it received the message that a echoes.
+// updatePace takes a round-trip time from m, if the node sent m as soon as it received the message that m echoes.
 func (l *Lessor) updatePace(p *pace, m NodeMessage, now time.Duration) {
 	periodic := m.Sent != 0 && m.Known <= p.known
 	if periodic || len(l.members) == 0 {

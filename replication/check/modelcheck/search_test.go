@@ -288,3 +288,23 @@ func Check(ctx context.Context, c Config) (states int, err error) {
 	err = x.run(ctx)
 	return len(x.edges), err
 }
+
+// An import is two requests, and only the first is rejected while the primary moves.
+func TestImportDuringMoveMayLackItsParameters(t *testing.T) {
+	race, err := Outcomes(t.Context(), Config{
+		Regions: SuiteRegions()[:2],
+		Setup:   calls("A create-external; A import 1; A replicate B; B import 1"),
+		Calls:   calls("A update B; A import 1"),
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	var got []string
+	for _, o := range race.Outcomes {
+		got = append(got, o.Responses[1].String())
+	}
+	slices.Sort(got)
+	if got, want := slices.Compact(got), []string{"KMSInvalidStateException", "ok"}; !slices.Equal(got, want) {
+		t.Errorf("the import's responses are %q, want %q", got, want)
+	}
+}

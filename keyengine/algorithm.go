@@ -115,7 +115,7 @@ func (v *View) DescribePublicKey(
 	if err := t.checkPublic(); err != nil {
 		return nil, nil, err
 	}
-	m := sharedMetadata(v.place, v.place.Region, t.ref, &t.local.Shared)
+	m := sharedMetadata(v.place, v.place.Region, t.ref, &t.local.Record)
 	return &kmsapi.GetPublicKeyResponse{
 		KeyId:                   m.Arn,
 		KeyOrigin:               m.Origin,

@@ -74,11 +74,11 @@ func (v *View) describeWork(w Work) string {
 	case !ok:
 	case l.State == family.PendingDeletion && l.DeletionAt == w.At:
 		return "deletion"
-	case l.Shared.Handoff != nil && l.HandoffAt+minHandoffTimeout == w.At:
+	case l.Record.Handoff != nil && l.HandoffAt+minHandoffTimeout == w.At:
 		return "end of the hand-off"
-	case l.Shared.RotateAt == w.At:
+	case l.Record.RotateAt == w.At:
 		return "end of the on-demand rotation"
-	case l.Shared.Rotation.NextAt == w.At:
+	case l.Record.Rotation.NextAt == w.At:
 		return "automatic rotation"
 	default:
 		if at, expires := family.Expiry(l); expires && at == w.At {

@@ -81,7 +81,7 @@ func (c *conditionContext) keyValues(key string) (values []string, ok bool) {
 	var kind family.Record
 	switch {
 	case c.target != nil:
-		kind = c.target.local.Shared
+		kind = c.target.local.Record
 	case c.op == "CreateKey" || c.op == "TagResource" || c.op == "PutKeyPolicy": // permissions checked for a new key
 		kind, ok = requestedKind(c.view.place, c.f.Auth.Input)
 		if !ok {

@@ -152,7 +152,7 @@ type BackingKey struct {
 // backing returns the key's backing key and custom key store, or nils if the key is not in a store.
 // It fails if the key was deleted concurrently.
 func (t *target) backing() (*BackingKey, *CustomStore, error) {
-	if !inCustomStore(t.local.Shared.Origin) {
+	if !inCustomStore(t.local.Record.Origin) {
 		return nil, nil, nil
 	}
 	key, err := t.parsed()

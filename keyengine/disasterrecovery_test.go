@@ -31,8 +31,8 @@ func TestForcePromoteReplica(t *testing.T) {
 		t.Fatal(err)
 	}
 	w.must(t, "eu-west-1", "RotateKeyOnDemand", `{"KeyId":"$k1"}`)
-	if l, _ := eu.view().Family(ref); l.Shared.Primary != "eu-west-1" || !l.Shared.Pending.IsZero() {
-		t.Errorf("primary %s, pending %v", l.Shared.Primary, l.Shared.Pending)
+	if l, _ := eu.view().Family(ref); l.Record.Primary != "eu-west-1" || !l.Record.Pending.IsZero() {
+		t.Errorf("primary %s, pending %v", l.Record.Primary, l.Record.Pending)
 	}
 	w.check(t)
 }
@@ -102,8 +102,8 @@ func TestRecoveryWaitsForFencedRegion(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if l, _ := us.view().Family(ref); l.Suspended || l.Shared.Version.GenBy != "us-east-1" {
-		t.Errorf("after the fences, the key is at %v and suspended: %v", l.Shared.Version, l.Suspended)
+	if l, _ := us.view().Family(ref); l.Suspended || l.Record.Version.GenBy != "us-east-1" {
+		t.Errorf("after the fences, the key is at %v and suspended: %v", l.Record.Version, l.Suspended)
 	}
 	w.check(t)
 }

@@ -110,7 +110,7 @@ func dueAt(p Place, key *family.MemberState) (at int64, ok bool) {
 	if key.State == family.PendingDeletion {
 		consider(key.DeletionAt)
 	}
-	if isPrimary(p, key) && key.Shared.Handoff != nil {
+	if isPrimary(p, key) && key.Record.Handoff != nil {
 		consider(key.HandoffAt + minHandoffTimeout)
 	}
 	if t, expires := family.Expiry(key); expires {
@@ -120,17 +120,17 @@ func dueAt(p Place, key *family.MemberState) (at int64, ok bool) {
 		consider(t)
 	}
 	if autoRotates(p, key) {
-		consider(key.Shared.Rotation.NextAt)
+		consider(key.Record.Rotation.NextAt)
 	}
 	return at, ok
 }
 
-func isPrimary(p Place, s *family.MemberState) bool { return s.Shared.Primary == p.Region }
+func isPrimary(p Place, s *family.MemberState) bool { return s.Record.Primary == p.Region }
 
 // autoRotates reports whether the key's current state allows an automatic rotation to start.
 func autoRotates(p Place, s *family.MemberState) bool {
 	return s.State == family.Enabled && !s.Updating && s.Halted == "" && !s.Suspended && isPrimary(p, s) &&
-		s.Shared.Rotation.Enabled && s.Shared.Pending.IsZero()
+		s.Record.Rotation.Enabled && s.Record.Pending.IsZero()
 }
 
 func (e FamilyEvent) evolve(s state) {

@@ -376,7 +376,7 @@ func (fx *fixture) sendRecord(from, to *testRegion, ref keyengine.Ref, secrets b
 		o := family.Obligation{To: to.place.Region, Kind: family.SendRecord}
 		carried = to.rewrap(family.MaterialsToSend(from.place.Region, l, o))
 	}
-	d, err := fx.decide(to, "", keyengine.ReceiveRecord{Record: l.Shared, Certificates: l.Certificates, Materials: carried})
+	d, err := fx.decide(to, "", keyengine.ReceiveRecord{Record: l.Record, Certificates: l.Certificates, Materials: carried})
 	if err != nil {
 		return nil, err
 	}

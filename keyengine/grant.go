@@ -84,7 +84,7 @@ func (c CreateGrant) decide(d *draft) (any, error) {
 	if !exists {
 		d.emit(GrantCreated{Account: t.ref.Account, KeyID: t.ref.KeyID, GrantID: id, Grant: g})
 	}
-	return &kmsapi.CreateGrantResponse{GrantId: new(id), KeyOrigin: new(kmsapi.OriginType(t.local.Shared.Origin))}, nil
+	return &kmsapi.CreateGrantResponse{GrantId: new(id), KeyOrigin: new(kmsapi.OriginType(t.local.Record.Origin))}, nil
 }
 
 // newGrantID returns the ID under which to store g: generated, or for a named grant an ID derived
@@ -136,12 +136,12 @@ func (d *draft) newGrant(t *target, in *kmsapi.CreateGrantRequest) (Grant, error
 	if in.Constraints != nil {
 		g.SourceARN = val(in.Constraints.SourceArn)
 	}
-	spec, _ := keyspec.Lookup(t.local.Shared.Spec)
+	spec, _ := keyspec.Lookup(t.local.Record.Spec)
 	g.Equals, g.Subset, err = grantConstraints(in.Constraints, spec)
 	if err != nil {
 		return Grant{}, err
 	}
-	g.Operations, err = grantOperations(in.Operations, spec, t.local.Shared.Usage)
+	g.Operations, err = grantOperations(in.Operations, spec, t.local.Record.Usage)
 	return g, err
 }
 

@@ -39,7 +39,7 @@ func (v *View) HaltedKeys() (keys []HaltedKey) {
 		key := localOrNew(v.rows, ref)
 		// A new life suspends every key that has a key record, and a suspended key raises no alarm. A key without a
 		// record raises one only in the first life.
-		forgotten := key.Shared.Version.IsZero()
+		forgotten := key.Record.Version.IsZero()
 		recovered := key.Suspended || (forgotten && v.Life() > 1)
 		keys = append(keys, HaltedKey{Account: ref.Account, KeyID: ref.KeyID, Reason: key.Halted, Recovered: recovered})
 	}

@@ -127,7 +127,7 @@ func TestPendingReplicasFitOneMessage(t *testing.T) {
 	ref := keyengine.Ref{Account: account, KeyID: w.names["$k1"]}
 	l, _ := w.byRegion["us-east-1"].view().Family(ref)
 	const rest = 64 << 10 // allowance for materials, certificates and signatures
-	if size := len(canonical.Marshal(l.Shared)); size+rest > envelope {
+	if size := len(canonical.Marshal(l.Record)); size+rest > envelope {
 		t.Errorf("the record has %d bytes", size)
 	}
 

@@ -32,8 +32,8 @@ func TestKeyRecordNamesCallerWhateverThePeersAnnounced(t *testing.T) {
 
 	request := &kmsapi.UpdatePrimaryRegionRequest{KeyId: &ref.KeyID, PrimaryRegion: new("eu-west-1")}
 	mustDecide(t, w, us, keyengine.UpdatePrimaryRegion{Request: request, Caller: []byte("caller")})
-	if key, _ := us.view().Family(ref); string(key.Shared.Handoff.Caller) != "caller" {
-		t.Errorf("the handoff is %+v, want the caller in it", key.Shared.Handoff)
+	if key, _ := us.view().Family(ref); string(key.Record.Handoff.Caller) != "caller" {
+		t.Errorf("the handoff is %+v, want the caller in it", key.Record.Handoff)
 	}
 }
 

@@ -120,7 +120,7 @@ func TestKeysPerAccount(t *testing.T) {
 		t.Fatal(err)
 	}
 	l, _ := us.view().Family(ref)
-	if m := l.Shared.Members[0]; m.Region != "eu-west-1" || !m.Gone {
+	if m := l.Record.Members[0]; m.Region != "eu-west-1" || !m.Gone {
 		t.Errorf("the primary still waits for %+v", m)
 	}
 	if got := us.view().Keys(account); got != keyengine.MaxKeysPerAccount {

@@ -136,7 +136,7 @@ func (v *View) missingManagedKey(f Facts, id string) (alias string, ok bool) {
 // managed reports whether the key is an AWS managed key. Such keys always have the same rotation
 // period, so checking the period first avoids an alias scan for most other keys.
 func (t *target) managed() bool {
-	if t.local.Shared.Rotation.PeriodDays != managedPeriodDays {
+	if t.local.Record.Rotation.PeriodDays != managedPeriodDays {
 		return false
 	}
 	return len(keysWith(t.view.rows, aliasOfKeyRow(t.ref, arn.AWSAliasPrefix), 1)) > 0

@@ -26,7 +26,7 @@ func (t *target) metadata() *kmsapi.KeyMetadata {
 
 // customerMetadata builds KeyMetadata on the assumption that the key is customer managed.
 func (t *target) customerMetadata() *kmsapi.KeyMetadata {
-	reported := t.local.Shared
+	reported := t.local.Record
 	reported.Primary = t.local.ReportedPrimary()
 	m := sharedMetadata(t.view.place, t.view.place.Region, t.ref, &reported)
 	state, key := t.apiState(), t.key()

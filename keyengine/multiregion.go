@@ -43,7 +43,7 @@ func (c ReplicateKey) decide(d *draft) (any, error) {
 	init := c.replicaInit(d, key)
 	// The record carries the initial settings of all replicas still being created, so limit their
 	// total size.
-	if pendingInit(&t.local.Shared)+initBytes(init) > maxPendingInit {
+	if pendingInit(&t.local.Record)+initBytes(init) > maxPendingInit {
 		return nil, apiError(kmsapi.LimitExceededException,
 			"%s is being replicated to other Regions with large policies. "+
 				"Try again when those replicas are no longer Creating.", t.arn)
@@ -58,7 +58,7 @@ func (c ReplicateKey) decide(d *draft) (any, error) {
 
 	updated, _ := d.Family(t.ref) // the key's state, which now lists the replica
 	out := &kmsapi.ReplicateKeyResponse{
-		ReplicaKeyMetadata: d.replicaMetadata(t.ref, region, key, &updated.Shared),
+		ReplicaKeyMetadata: d.replicaMetadata(t.ref, region, key, &updated.Record),
 		ReplicaPolicy:      new(key.Policy),
 	}
 	t.describeImports(out.ReplicaKeyMetadata) // for imported material, AWS shows the primary's expiration
@@ -146,7 +146,7 @@ func (d *draft) multiRegionKey(op string, id *string, other string) (*target, er
 		return nil, err
 	}
 	t.errorDetail = other
-	if !t.local.Shared.Multi {
+	if !t.local.Record.Multi {
 		return nil, t.rejectionError(&family.Rejection{Cause: family.NotMultiRegion})
 	}
 	return t, nil

@@ -204,7 +204,7 @@ func randomMessage(t *rapid.T, fx *fixture, from, to *testRegion) {
 	ref := rapid.SampledFrom(refs).Draw(t, "ref")
 	var err error
 	if l, _ := from.view().Family(ref); rapid.Bool().Draw(t, "record") || family.SendsStatusTo(from.place.Region, l) != to.place.Region {
-		if !l.Shared.Multi {
+		if !l.Record.Multi {
 			return // single-Region keys are never replicated
 		}
 		_, err = fx.sendRecord(from, to, ref, rapid.Bool().Draw(t, "secrets"))

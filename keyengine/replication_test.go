@@ -40,7 +40,7 @@ func TestMalformedPeerMessages(t *testing.T) {
 		"version":   func(r *family.Record) { r.Version = family.Version{} },
 		"members":   func(r *family.Record) { r.Members = nil },
 	} {
-		r := l.Shared
+		r := l.Record
 		r.Version.Seq++
 		corrupt(&r)
 		if _, err := w.decide(eu, "", keyengine.ReceiveRecord{Record: r}); codeOf(err) != kmsapi.ValidationException {
@@ -68,14 +68,14 @@ func TestDecisionListsOnlyAcceptedMaterials(t *testing.T) {
 	w.must(t, "us-east-1", "RotateKeyOnDemand", `{"KeyId":"$k1"}`)
 	l, _ := us.view().Family(ref)
 	other := family.MaterialID{1}
-	offered := []keyengine.NewMaterial{{ID: other}, {ID: l.Shared.Pending}, {ID: l.Shared.Current}}
-	c := keyengine.ReceiveRecord{Record: l.Shared, Materials: offered}
+	offered := []keyengine.NewMaterial{{ID: other}, {ID: l.Record.Pending}, {ID: l.Record.Current}}
+	c := keyengine.ReceiveRecord{Record: l.Record, Materials: offered}
 	next := eu.view().NextLeaf()
 	d, err := w.decide(eu, "", c)
 	if err != nil {
 		t.Fatal(err)
 	}
-	taken := keyengine.AcceptedMaterial{NewMaterial: keyengine.NewMaterial{ID: l.Shared.Pending, Leaf: next}, Ref: ref, Spec: "SYMMETRIC_DEFAULT"}
+	taken := keyengine.AcceptedMaterial{NewMaterial: keyengine.NewMaterial{ID: l.Record.Pending, Leaf: next}, Ref: ref, Spec: "SYMMETRIC_DEFAULT"}
 	if want := []keyengine.AcceptedMaterial{taken}; !slices.Equal(d.Materials, want) {
 		t.Errorf("accepted materials are %v, want %v", d.Materials, want)
 	}
@@ -128,7 +128,7 @@ func TestRejectedReplica(t *testing.T) {
 	w.must(t, "us-east-1", "ReplicateKey", `{"KeyId":"$k1","ReplicaRegion":"eu-west-1"}`)
 	ref := keyengine.Ref{Account: account, KeyID: w.names["$k1"]}
 	l, _ := us.view().Family(ref)
-	if _, err := w.decide(eu, "", keyengine.ReceiveRecord{Record: l.Shared, RejectReason: "not allowed"}); err != nil {
+	if _, err := w.decide(eu, "", keyengine.ReceiveRecord{Record: l.Record, RejectReason: "not allowed"}); err != nil {
 		t.Fatal(err)
 	}
 	if eu.view().Keys(account) != 0 {
@@ -151,9 +151,9 @@ func TestStaleMessagesAreIgnored(t *testing.T) {
 	l, _ := us.view().Family(ref)
 	theirs, _ := eu.view().Family(ref)
 	before := keyengine.Sender{Region: "us-east-1", Life: 1}
-	pending := []keyengine.NewMaterial{{ID: l.Shared.Pending}}
+	pending := []keyengine.NewMaterial{{ID: l.Record.Pending}}
 	commands := []keyengine.Command{
-		keyengine.ReceiveRecord{Record: l.Shared, Materials: pending, Sender: before},
+		keyengine.ReceiveRecord{Record: l.Record, Materials: pending, Sender: before},
 		keyengine.FinishCreate{Ref: ref, Materials: pending, Sender: before},
 		keyengine.ReceiveStatus{Ref: ref, Status: family.StatusOf("us-east-1", theirs), Sender: before},
 		keyengine.Hear{Ref: ref, Sender: before, Life: 1},
@@ -164,7 +164,7 @@ func TestStaleMessagesAreIgnored(t *testing.T) {
 			t.Errorf("%s of an earlier life: %v, %v", c.Operation(), d.Events, err)
 		}
 	}
-	now := keyengine.ReceiveRecord{Record: l.Shared, Materials: pending, Sender: keyengine.Sender{Region: "us-east-1", Life: 2}}
+	now := keyengine.ReceiveRecord{Record: l.Record, Materials: pending, Sender: keyengine.Sender{Region: "us-east-1", Life: 2}}
 	if d, err := w.decide(eu, "", now); err != nil || len(d.Materials) != 1 {
 		t.Errorf("the same record in the new life: %v, %v", d.Events, err)
 	}
@@ -176,7 +176,7 @@ func TestHearRecordsSenderLife(t *testing.T) {
 	w, _, eu, ref := replicated(t)
 	w.decide(eu, "", keyengine.BeginLife{Life: 2})
 	l, _ := eu.view().Family(ref)
-	response := keyengine.Hear{Ref: ref, Sender: keyengine.Sender{Region: "us-east-1", Life: 3}, Life: 2, Version: l.Shared.Version}
+	response := keyengine.Hear{Ref: ref, Sender: keyengine.Sender{Region: "us-east-1", Life: 3}, Life: 2, Version: l.Record.Version}
 	if _, err := w.decide(eu, "", response); err != nil || eu.view().Peer("us-east-1") != 3 {
 		t.Errorf("life %d is known: %v", eu.view().Peer("us-east-1"), err)
 	}

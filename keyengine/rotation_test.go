@@ -23,7 +23,7 @@ func TestRotationNeedsKeyMaterial(t *testing.T) {
 // startEmptyRotation applies the event with which releases up to 1.9.0 could start a rotation without key material.
 func startEmptyRotation(region *testRegion, ref keyengine.Ref) {
 	member, _ := region.view().Family(ref)
-	r := member.Shared
+	r := member.Record
 	r.Version.Seq++
 	r.PendingAt = start
 	r.Materials = append(slices.Clone(r.Materials), family.Material{Number: 2, CreatedAt: start, Type: family.OnDemand})
@@ -33,7 +33,7 @@ func startEmptyRotation(region *testRegion, ref keyengine.Ref) {
 // startAutomaticRotation applies the event with which those releases then started the next automatic rotation.
 func startAutomaticRotation(region *testRegion, ref keyengine.Ref, id family.MaterialID) {
 	member, _ := region.view().Family(ref)
-	r := member.Shared
+	r := member.Record
 	r.Version.Seq++
 	r.Pending = id
 	r.Materials = append(slices.Clone(r.Materials), family.Material{ID: id, Number: 3, Type: family.Automatic})
@@ -55,18 +55,18 @@ func TestRotatingAgainRepairsEmptyRotation(t *testing.T) {
 			}
 
 			w.must(t, "us-east-1", "RotateKeyOnDemand", `{"KeyId":"$k1"}`)
-			if member, _ := primary.view().Family(ref); member.Shared.PendingAt == 0 {
+			if member, _ := primary.view().Family(ref); member.Record.PendingAt == 0 {
 				t.Error("the rotation in progress has no start date")
 			}
 			w.converge(t)
 
 			for region, s := range w.byRegion {
 				member, _ := s.view().Family(ref)
-				if got, want := member.Shared.Current.String(), w.names["$m2"]; got != want {
+				if got, want := member.Record.Current.String(), w.names["$m2"]; got != want {
 					t.Errorf("%s has the current material %s, want %s", region, got, want)
 				}
-				if len(member.Held) != 2 || len(member.Shared.Materials) != 2 {
-					t.Errorf("%s holds %v and lists %v, want two materials", region, member.Held, member.Shared.Materials)
+				if len(member.Held) != 2 || len(member.Record.Materials) != 2 {
+					t.Errorf("%s holds %v and lists %v, want two materials", region, member.Held, member.Record.Materials)
 				}
 			}
 		})
@@ -82,8 +82,8 @@ func TestAnyChangeEndsEmptyRotation(t *testing.T) {
 
 	w.must(t, "us-east-1", "DisableKey", `{"KeyId":"$k1"}`)
 	member, _ := s.view().Family(ref)
-	if member.Shared.RotatingOnDemand() || member.Shared.PendingAt != 0 {
-		t.Errorf("the key is still rotating: %+v", member.Shared)
+	if member.Record.RotatingOnDemand() || member.Record.PendingAt != 0 {
+		t.Errorf("the key is still rotating: %+v", member.Record)
 	}
 	if missing := s.view().Unstored(member.Held); len(missing) > 0 {
 		t.Errorf("the key still refers to the missing material %v", missing)
@@ -143,7 +143,7 @@ func TestResumingKeyAcceptsRepair(t *testing.T) {
 
 	w.must(t, "us-east-1", "RotateKeyOnDemand", `{"KeyId":"$k1"}`)
 	member, _ := s.view().Family(ref)
-	if got, want := member.Shared.Current.String(), w.names["$m2"]; got != want {
+	if got, want := member.Record.Current.String(), w.names["$m2"]; got != want {
 		t.Errorf("the key has the current material %s, want %s", got, want)
 	}
 }

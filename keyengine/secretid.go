@@ -59,7 +59,7 @@ func keysOfOtherAccounts(r rows.Reader, ref Ref) (keys []*family.MemberState) {
 // deleteSecret deletes the row in which the key ref, whose state is m, stores key material id. Two keys that were
 // imported below levelScopedImports may refer to one row, which then stays until neither does.
 func (s state) deleteSecret(ref Ref, m *family.MemberState, id family.MaterialID) {
-	mayBeShared := m.Shared.External() && !m.ImportOf(id).Scoped && counter(s, RowLevel) >= levelScopedImports
+	mayBeShared := m.Record.External() && !m.ImportOf(id).Scoped && counter(s, RowLevel) >= levelScopedImports
 	if mayBeShared && heldByOtherAccount(s, ref, id) {
 		return
 	}

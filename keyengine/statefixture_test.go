@@ -110,7 +110,7 @@ func (f *stateFixture) replica(state, spec string) {
 	}
 	if state == "Creating" {
 		l, _ := us.view().Family(f.ref)
-		if _, err := f.decide(eu, "", keyengine.ReceiveRecord{Record: l.Shared}); err != nil {
+		if _, err := f.decide(eu, "", keyengine.ReceiveRecord{Record: l.Record}); err != nil {
 			f.t.Fatal(err)
 		}
 		return

@@ -13,7 +13,7 @@ func (t *target) checkState(op string) error {
 	if err := t.checkOwner(op); err != nil {
 		return err
 	}
-	if inCustomStore(t.local.Shared.Origin) { // for these keys AWS reports origin and availability before the state
+	if inCustomStore(t.local.Record.Origin) { // for these keys AWS reports origin and availability before the state
 		if err := t.checkOriginAllows(op); err != nil {
 			return err
 		}
@@ -38,7 +38,7 @@ func (t *target) checkState(op string) error {
 // EXTERNAL and automatic rotation requires AWS_KMS. Keys in custom key stores support neither
 // rotation nor data key pairs.
 func (t *target) checkOriginAllows(op string) error {
-	origin := t.local.Shared.Origin
+	origin := t.local.Record.Origin
 	switch op {
 	case "EnableKeyRotation", "DisableKeyRotation":
 		if origin == family.OriginAWS {
@@ -100,7 +100,7 @@ func (t *target) rejectionError(r *family.Rejection) error {
 	case cause == family.MaterialPending:
 		const format = "New key material (id: %s) cannot be imported into KMS key %s, " +
 			"because another key material (id: %s) is pending rotation."
-		return apiError(kmsapi.KMSInvalidStateException, format, t.errorDetail, keyName, t.local.Shared.Pending)
+		return apiError(kmsapi.KMSInvalidStateException, format, t.errorDetail, keyName, t.local.Record.Pending)
 	case cause == family.NotImportedByAll:
 		return apiError(kmsapi.KMSInvalidStateException,
 			"Cannot perform key material rotation: "+
@@ -109,9 +109,9 @@ func (t *target) rejectionError(r *family.Rejection) error {
 		return apiError(kmsapi.IncorrectKeyMaterialException,
 			"Key material (id: %s) being imported as NEW_KEY_MATERIAL is already associated with KMS key %s.",
 			t.errorDetail, keyName)
-	case cause == family.MaterialUnknown && !t.local.Shared.Current.IsZero():
+	case cause == family.MaterialUnknown && !t.local.Record.Current.IsZero():
 		// The request names material that is not the key's. Report the current material as the expected one.
-		return wrongMaterialError(t.local.Shared.Current.String())
+		return wrongMaterialError(t.local.Record.Current.String())
 	case cause == family.NotPrimary && t.op == "UpdatePrimaryRegion":
 		return apiError(kmsapi.KMSInvalidStateException, "%s is not a multi-Region primary key.", keyName)
 	case cause == family.NotPrimary && strings.Contains(t.op, "Rotat"): // RotateKeyOnDemand or …KeyRotation

@@ -17,7 +17,7 @@ func isLocalChange(primary *family.MemberState, status *family.Status) bool {
 	if previous.Applied.Less(status.Applied) {
 		return false
 	}
-	if primary.Shared.Origin == family.OriginExternal { // each Region imports its own key material
+	if primary.Record.Origin == family.OriginExternal { // each Region imports its own key material
 		return true
 	}
 	isNew := func(id family.MaterialID) bool { return !slices.Contains(previous.Held, id) }

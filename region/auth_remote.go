@@ -71,7 +71,7 @@ func (az *authorizer) setRemoteCaller(pre replication.PrecheckRequest, facts *ke
 			return nil
 		}
 		var err error
-		caller, err = az.directory().RemoteCaller(az.Place.Partition, sent)
+		caller, err = az.directory().ResolveCaller(az.Place.Partition, sent)
 		if err != nil {
 			return az.unknownPrincipal(callerARN)
 		}

@@ -133,11 +133,11 @@ func (c *Clock) correct(v *clockVote) (moved bool) {
 		c.everAgreed = true
 		c.checked = v.began
 		c.obsolete = v.number - 1
-		c.health.Undecided = ""
+		c.health.TimeConflict = ""
 		c.agreed.Broadcast()
 	case hasQuorum || !c.confirmed: // unreachable peers alone do not withdraw an agreement
 		c.confirmed = false
-		c.health.Undecided = v.describeClocks()
+		c.health.TimeConflict = v.describeClocks()
 	}
 	return moved
 }

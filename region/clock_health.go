@@ -16,10 +16,10 @@ import (
 
 // ClockHealth holds the problems that a node has found by comparing its clocks with the other voters'.
 type ClockHealth struct {
-	// Undecided describes the clocks while no majority agrees on Region time. A leader then writes nothing.
-	Undecided string
-	// Disputed describes the system clocks while this node's differs from another, and no majority confirms it.
-	Disputed string
+	// TimeConflict describes the clocks while no majority agrees on Region time. A leader then writes nothing.
+	TimeConflict string
+	// ClockConflict describes the system clocks while this node's differs from another, and no majority confirms it.
+	ClockConflict string
 	// Outvoted means that a majority contradicts this node's system clock, so the node rejects valid signatures.
 	Outvoted bool
 }
@@ -48,14 +48,14 @@ func (c *Clock) checkSystemClockLocked(v *clockVote) {
 	switch clockvote.Classify(clockvote.At(v.system), kept, others, v.quorum()) {
 	case clockvote.Confirmed:
 		c.systemConfirmed = v.system
-		c.health.Disputed = ""
+		c.health.ClockConflict = ""
 		c.health.Outvoted = false
 	case clockvote.Outvoted:
-		c.health.Disputed = v.describeSystemClocks()
+		c.health.ClockConflict = v.describeSystemClocks()
 		c.health.Outvoted = true
 	case clockvote.Disputed:
 		if v.complete {
-			c.health.Disputed = v.describeSystemClocks()
+			c.health.ClockConflict = v.describeSystemClocks()
 		}
 	case clockvote.Unknown:
 	}
@@ -87,12 +87,12 @@ func (v *clockVote) describe(clock func(clockReading) clockvote.Interval) string
 // reportClockHealth logs the problems that are new since before.
 func (r *Region) reportClockHealth(before ClockHealth) {
 	h := r.ClockHealth()
-	if h.Undecided != "" && before.Undecided == "" {
+	if h.TimeConflict != "" && before.TimeConflict == "" {
 		r.Logger.Warn("no majority of the nodes agrees on the time; writes wait if this node leads",
-			"clocks", h.Undecided)
+			"clocks", h.TimeConflict)
 	}
 	if h.Outvoted && !before.Outvoted {
-		r.Logger.Warn("this node's system clock is wrong; it is not ready until that is set", "clocks", h.Disputed)
+		r.Logger.Warn("this node's system clock is wrong; it is not ready until that is set", "clocks", h.ClockConflict)
 	}
 }
 
@@ -135,7 +135,7 @@ func (w *writer) awaitAgreedTime(ctx context.Context, p *proposer) error {
 	return kmsapi.Errorf(kmsapi.KMSInternalException,
 		"Region %s accepts no writes until a majority of its nodes' clocks agree within five minutes: %s. "+
 			"Set the wrong clock, or bring back the missing nodes.",
-		w.Place.Region, cmp.Or(w.ClockHealth().Undecided, "too few nodes have responded"))
+		w.Place.Region, cmp.Or(w.ClockHealth().TimeConflict, "too few nodes have responded"))
 }
 
 // lag returns how far the agreed time is behind the local wall clock.
@@ -151,12 +151,12 @@ func (c *Clock) lag() time.Duration {
 // after a sleep that stopped a peer's clock.
 func (w *writer) checkOwnClock() error {
 	clocks := w.ClockHealth()
-	lostDispute := clocks.Disputed != "" && w.clock.lag() > clockvote.Tolerance
+	lostDispute := clocks.ClockConflict != "" && w.clock.lag() > clockvote.Tolerance
 	if !clocks.Outvoted && !lostDispute {
 		return nil
 	}
 	return kmsapi.Errorf(kmsapi.KMSInternalException,
 		"The leader of Region %s accepts no writes, because its clock is over five minutes from the other nodes': %s. "+
 			"Set the wrong clock.",
-		w.Place.Region, clocks.Disputed)
+		w.Place.Region, clocks.ClockConflict)
 }

@@ -105,7 +105,7 @@ func TestWritesWaitForAgreement(t *testing.T) {
 			fx.delayClocks(0, node3)
 			fx.wantWrite(node2, onTime, time.Second)
 			time.Sleep(time.Minute) // the requests from before the repair time out
-			if got := fx.nodes[0].ClockHealth().Undecided; got != "" {
+			if got := fx.nodes[0].ClockHealth().TimeConflict; got != "" {
 				t.Errorf("the leader still reports %q", got)
 			}
 		})

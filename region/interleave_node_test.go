@@ -123,7 +123,7 @@ func (c *checkpoint) damage() (problems []string) {
 		view := c.view(index)
 		problems = append(problems, keyengine.CheckIndexes(stored, placeOf(index))...)
 		for _, member := range view.Families() {
-			if err := member.Shared.Validate(); err != nil {
+			if err := member.Record.Validate(); err != nil {
 				problems = append(problems, err.Error())
 			}
 		}
@@ -416,7 +416,7 @@ func (e *execution) receive() error {
 	for ref, member := range sender.Families() {
 		obligation := family.Obligation{To: to, Kind: family.SendRecord}
 		if slices.Contains(family.Obligations(from, member), obligation) {
-			command := keyengine.ReceiveRecord{Record: member.Shared, Certificates: member.Certificates}
+			command := keyengine.ReceiveRecord{Record: member.Record, Certificates: member.Certificates}
 			var secrets []eventlog.Secret
 			for _, id := range family.MaterialsToSend(from, member, obligation) {
 				leaf, wrapped, _ := sender.KeySecret(ref, id)

@@ -75,7 +75,7 @@ func unwrapAll(state rows.Reader, ring *keyring.Ring, report func(owner keyengin
 	}
 	for ref, member := range v.Families() { // every KMS key in this Region
 		for _, id := range member.Held {
-			check(ref, id, keyengine.SecretID(ref, member, id), member.Shared.Spec)
+			check(ref, id, keyengine.SecretID(ref, member, id), member.Record.Spec)
 		}
 	}
 }

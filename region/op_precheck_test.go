@@ -88,8 +88,8 @@ func promoteWithStatusAtRead(t *testing.T, n int) (arrived bool) {
 	status := family.Status{From: "eu-west-1", SV: 1, State: family.Enabled, Complete: true}
 	primary.View(func(v *keyengine.View) {
 		local, _ := v.Family(ref)
-		status.Applied, status.Held = local.Shared.Version, local.Held
-		for _, m := range local.Shared.Members {
+		status.Applied, status.Held = local.Record.Version, local.Held
+		for _, m := range local.Record.Members {
 			if m.Region == status.From {
 				status.Inc = m.Inc
 			}

@@ -183,7 +183,7 @@ func (r *rewinder) rewindThrough(target uint64) bool {
 			return target == 0 && undidChange
 		}
 		undidChange = true
-		if undoneSeq := change.Before; undoneSeq <= target {
+		if undoneSeq := change.BeforeSeq; undoneSeq <= target {
 			return undoneSeq == target
 		}
 	}
@@ -232,7 +232,7 @@ func (r *rewinder) undoNextChange() (change stale.Alternative, ok bool) {
 			break
 		}
 		r.undo()
-		return stale.Alternative{Before: e.Seq, Causes: causes, Age: age}, true
+		return stale.Alternative{BeforeSeq: e.Seq, Causes: causes, Age: age}, true
 	}
 	return change, false
 }
@@ -296,11 +296,11 @@ func (r *rewinder) multiRegionOperation(e *journal.Entry, ref keyengine.Ref) str
 	switch {
 	case !exists || !after.Live(): // deleted
 		return ""
-	case !existed && slices.Contains(e.Operations, "CreateKey") && after.Shared.Primary == r.live.Place.Region:
+	case !existed && slices.Contains(e.Operations, "CreateKey") && after.Record.Primary == r.live.Place.Region:
 		return "" // a new primary key, not a replica
 	case !existed || !before.Live() || before.State == family.Creating: // new, re-created or still being created
 		return "ReplicateKey"
-	case before.Updating || after.Updating || before.Shared.Primary != after.Shared.Primary:
+	case before.Updating || after.Updating || before.Record.Primary != after.Record.Primary:
 		return "UpdatePrimaryRegion"
 	}
 	return ""

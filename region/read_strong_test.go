@@ -42,7 +42,7 @@ func TestStrongReads(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			var described *history.History
 			synctest.Test(t, func(t *testing.T) { described = newStrongLoad(t, c.log).run(c.writers, c.rounds) })
-			v := clients.All(described, clients.Options{})[0]
+			v := clients.CheckAll(described, clients.Options{})[0]
 			t.Logf("%d calls", v.Checked)
 			switch {
 			case c.linear && !v.OK():

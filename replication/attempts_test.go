@@ -39,7 +39,7 @@ func TestWaitingForSealingKeyIsNotAnAttempt(t *testing.T) {
 		fx.network.Wipe() // an announcement that is already in flight would reach the new leader
 		sender := fx.regions[east]
 		sender.relay.Stop()
-		fx.lead(sender)
+		fx.startRelay(sender)
 		fx.replicate(east, fx.create(east), west)
 		time.Sleep(10 * time.Second)
 		if attempts := sender.relay.Attempts(); len(attempts) > 0 {

@@ -20,7 +20,7 @@ func (fx *fixture) replicateMany(n int, timeout time.Duration) (refs []keyengine
 		refs = append(refs, fx.create(east))
 		fx.replicate(east, refs[len(refs)-1], west)
 	}
-	fx.lead(fx.regions[east])
+	fx.startRelay(fx.regions[east])
 	fx.within(timeout, "all have converged", func() bool {
 		time.Sleep(time.Second) // virtual time is cheaper than frequent polling
 		return !slices.ContainsFunc(refs, func(ref keyengine.Ref) bool { return !fx.converged(ref, east, west) }) && fx.idle()
@@ -65,15 +65,15 @@ func TestInvalidBatchPartIsIsolated(t *testing.T) {
 		ref := fx.create(east)
 		fx.replicate(east, ref, west)
 		fx.within(time.Second, "converged", func() bool { return fx.converged(ref, east, west) && fx.idle() })
-		l := fx.regions[west].family(ref)
+		member := fx.regions[west].family(ref)
 		status := func(from string) replication.Item {
-			s := family.StatusOf(west, l)
+			s := family.StatusOf(west, member)
 			s.From = from
 			return replication.Item{Kind: replication.KindStatus, Body: canonical.Marshal(&replication.StatusBody{
 				Partition: "aws", Account: ref.Account, KeyID: ref.KeyID, Status: s,
 			})}
 		}
-		forged := l.Shared
+		forged := member.Record
 		forged.Version.Seq += 9
 		record := replication.Item{Kind: replication.KindRecord, Body: canonical.Marshal(&replication.RecordBody{
 			Record: forged, Signature: fx.regions[west].ring.Sign("meridian/record/1", canonical.Marshal(&forged)), // wrong signer: the record's writer is east
@@ -93,7 +93,7 @@ func TestInvalidBatchPartIsIsolated(t *testing.T) {
 		if want := []replication.Code{replication.CodeOK, rejected, rejected, rejected, replication.CodeOK}; !slices.Equal(codes, want) {
 			t.Errorf("response codes %v, want %v", codes, want)
 		}
-		if fx.regions[east].family(ref).Shared.Version != l.Shared.Version {
+		if fx.regions[east].family(ref).Record.Version != member.Record.Version {
 			t.Error("a forged record was applied")
 		}
 	})

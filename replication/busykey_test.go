@@ -64,11 +64,11 @@ func TestBusyKeyReachesReplica(t *testing.T) {
 		ref := fx.replicated()
 		fx.lag(delays{lagprofile.Properties: busyLag})
 		for range 2 {
-			before := fx.member(west, ref).Shared.Version
+			before := fx.member(west, ref).Record.Version
 			fx.checkArrival("the record", busyLag, func() { fx.changeRecord(east, ref) }, func() bool {
-				return fx.member(west, ref).Shared.Version != before
+				return fx.member(west, ref).Record.Version != before
 			})
-			got, newest := fx.member(west, ref).Shared.Version, fx.member(east, ref).Shared.Version
+			got, newest := fx.member(west, ref).Record.Version, fx.member(east, ref).Record.Version
 			if got.Seq < newest.Seq-1 {
 				fx.t.Errorf("the replica got record %v, but the newest is %v", got, newest)
 			}
@@ -104,7 +104,7 @@ func TestBusyReplicaReportsStatus(t *testing.T) {
 		"same leader": func(*fixture) {},
 		"new leader": func(fx *fixture) {
 			fx.regions[west].relay.Stop()
-			fx.lead(fx.regions[west])
+			fx.startRelay(fx.regions[west])
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -142,7 +142,7 @@ func TestBusyKeyReportsPromotion(t *testing.T) {
 					fx.regions[east].relay.Stop()
 				}
 				fx.checkArrival("the promotion", busyLag, func() { fx.changeRecord(west, ref) }, func() bool {
-					return fx.member(region, ref).Shared.Primary == west
+					return fx.member(region, ref).Record.Primary == west
 				})
 			})
 		})
@@ -172,7 +172,7 @@ func TestChangesAreDelayedBeforeFirstStatus(t *testing.T) {
 			fx.changeRecord(west, ref) // as far as this node knows, another leader sends this record
 			time.Sleep(2 * busyLag)
 			fx.changeRecord(west, ref)
-			fx.lead(fx.regions[west])
+			fx.startRelay(fx.regions[west])
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -186,15 +186,15 @@ func TestChangesAreDelayedBeforeFirstStatus(t *testing.T) {
 				})
 				fx.handOff(east, ref, west)
 				fx.within(4*busyLag, "the handoff is complete", func() bool {
-					return fx.member(east, ref).Shared.Writer == west
+					return fx.member(east, ref).Record.Writer == west
 				})
 
 				for range 2 {
 					time.Sleep(2 * busyLag)
 					prepare(fx, ref)
-					before := fx.member(east, ref).Shared.Version
+					before := fx.member(east, ref).Record.Version
 					fx.checkArrival("the record", busyLag, func() { fx.changeRecord(west, ref) }, func() bool {
-						return fx.member(east, ref).Shared.Version != before
+						return fx.member(east, ref).Record.Version != before
 					})
 				}
 			})

@@ -51,7 +51,7 @@ func (s *session) watchDelivery(peer string, ref keyengine.Ref) (d *delivery) {
 		if !needed || s.state.DueTimes(ref, peer, AckedStatus{}).Record > s.state.now {
 			return
 		}
-		d = &delivery{peer: peer, ref: ref, version: local.Shared.Version, done: make(chan struct{})}
+		d = &delivery{peer: peer, ref: ref, version: local.Record.Version, done: make(chan struct{})}
 		s.deliveries = append(s.deliveries, d)
 		s.completeDeliveries() // the acknowledgment may have arrived already
 	})

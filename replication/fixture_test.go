@@ -166,7 +166,7 @@ func (fx *fixture) restore(region string, backup rows.Memory, life uint64) {
 	s.relay.Stop()
 	s.set(func(r *fakeRegion) { r.rows = backup })
 	fx.do(region, keyengine.BeginLife{Life: life})
-	fx.lead(s)
+	fx.startRelay(s)
 }
 
 func (r *fakeRegion) set(change func(*fakeRegion)) {
@@ -270,7 +270,7 @@ func withFixture(t *testing.T, o membus.Options, test func(fx *fixture)) {
 			s.relay = fx.newRelay(s, peers)
 		}
 		for _, s := range fx.regions {
-			fx.lead(s)
+			fx.startRelay(s)
 		}
 		defer fx.network.Close()
 		defer func() {
@@ -288,7 +288,7 @@ func (fx *fixture) newRelay(r *fakeRegion, peers []replication.Peer) *replicatio
 	})
 }
 
-func (fx *fixture) lead(r *fakeRegion) {
+func (fx *fixture) startRelay(r *fakeRegion) {
 	fx.t.Helper()
 	if err := r.relay.Start(1); err != nil {
 		fx.t.Fatal(err)
@@ -357,7 +357,7 @@ func (fx *fixture) describe() string {
 		s.View(func(v *keyengine.View) {
 			for ref, l := range v.Families() {
 				fmt.Fprintf(&b, "  %s %v updating=%v primary=%s version=%v held=%d of %d sv=%d\n",
-					ref.KeyID, l.State, l.Updating, l.Shared.Primary, l.Shared.Version, len(l.Held), len(l.Shared.Materials), l.SV)
+					ref.KeyID, l.State, l.Updating, l.Record.Primary, l.Record.Version, len(l.Held), len(l.Record.Materials), l.SV)
 			}
 		})
 	}
@@ -370,14 +370,14 @@ func (fx *fixture) converged(ref keyengine.Ref, members ...string) bool {
 	first := fx.regions[members[0]].family(ref)
 	for _, region := range members {
 		l := fx.regions[region].family(ref)
-		if l.State != family.Enabled || l.Updating || l.Shared.Version != first.Shared.Version || len(l.Held) != len(l.Shared.Materials) {
+		if l.State != family.Enabled || l.Updating || l.Record.Version != first.Record.Version || len(l.Held) != len(l.Record.Materials) {
 			return false
 		}
-		if region == l.Shared.Primary && len(family.Obligations(region, l)) > 0 {
+		if region == l.Record.Primary && len(family.Obligations(region, l)) > 0 {
 			return false
 		}
 	}
-	return first.Shared.Pending.IsZero() && first.Shared.Handoff == nil
+	return first.Record.Pending.IsZero() && first.Record.Handoff == nil
 }
 
 // idle reports whether no Region has pending replication.
@@ -396,7 +396,7 @@ func (fx *fixture) idle() bool {
 func (fx *fixture) sameMaterials(ref keyengine.Ref, members ...string) {
 	fx.t.Helper()
 	first := fx.regions[members[0]]
-	for _, m := range first.family(ref).Shared.Materials {
+	for _, m := range first.family(ref).Record.Materials {
 		want := first.plain(fx.t, ref, m.ID)
 		for _, region := range members[1:] {
 			if !bytes.Equal(want, fx.regions[region].plain(fx.t, ref, m.ID)) {

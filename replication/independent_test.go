@@ -53,8 +53,8 @@ func TestRecoverySparesIndependentKey(t *testing.T) {
 
 				for region, primary := range map[string]string{east: east, west: east, south: south} {
 					key := fx.regions[region].family(ref)
-					if key.Shared.Primary != primary {
-						fx.t.Errorf("%s follows %s, want %s", region, key.Shared.Primary, primary)
+					if key.Record.Primary != primary {
+						fx.t.Errorf("%s follows %s, want %s", region, key.Record.Primary, primary)
 					}
 					if len(key.Held) != 1 {
 						fx.t.Errorf("%s holds %d materials, want only its own", region, len(key.Held))
@@ -79,7 +79,7 @@ func TestIndependentKeyDeclinesReplica(t *testing.T) {
 		if fx.regions[south].dump() != before {
 			fx.t.Fatalf("the independent key has changed:\n%s", fx.describe())
 		}
-		if primary := fx.member(east, ref); !primary.Shared.Pending.IsZero() {
+		if primary := fx.member(east, ref); !primary.Record.Pending.IsZero() {
 			fx.t.Fatalf("the rotation still waits:\n%s", fx.describe())
 		}
 

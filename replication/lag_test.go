@@ -73,10 +73,10 @@ func TestLagDelaysHandoff(t *testing.T) {
 		took := fx.within(time.Minute, "both are Updating", func() bool { return fx.member(east, ref).Updating && fx.member(west, ref).Updating })
 		fx.checkDuration("the proposal", took, 4*time.Second)
 		took = fx.within(time.Minute, "neither acts as the primary", func() bool {
-			return fx.member(east, ref).Shared.Primary == west && fx.member(west, ref).Shared.Primary == east
+			return fx.member(east, ref).Record.Primary == west && fx.member(west, ref).Record.Primary == east
 		})
 		fx.checkDuration("the precheck", took, time.Second)
-		took = fx.within(time.Minute, "west is primary", func() bool { return fx.member(west, ref).Shared.Writer == west })
+		took = fx.within(time.Minute, "west is primary", func() bool { return fx.member(west, ref).Record.Writer == west })
 		fx.checkDuration("the transfer of the primary role", took, 4*time.Second)
 		fx.within(time.Minute, "all agree", func() bool { return fx.converged(ref, east, west, south) && fx.idle() })
 	})
@@ -105,16 +105,16 @@ func TestLagDelaysRotation(t *testing.T) {
 		fx.replicate(east, ref, west)
 		fx.within(time.Second, "converged", func() bool { return fx.converged(ref, east, west) && fx.idle() })
 		fx.lag(map[lagprofile.Class]time.Duration{lagprofile.Material: 30 * time.Second, lagprofile.Properties: 3 * time.Second})
-		old := fx.member(west, ref).Shared.Current
+		old := fx.member(west, ref).Record.Current
 		began := time.Now()
 		fx.rotate(east, ref)
 		fx.within(time.Minute, "the material is in the west", func() bool { return len(fx.member(west, ref).Held) == 2 })
 		fx.checkDuration("the material", time.Since(began), 30*time.Second)
-		if l := fx.member(west, ref); l.Shared.Current != old {
+		if l := fx.member(west, ref); l.Record.Current != old {
 			t.Error("the west uses the new material before its primary does")
 		}
 		fx.within(time.Minute, "the new material is current everywhere", func() bool {
-			return fx.member(west, ref).Shared.Current != old && fx.converged(ref, east, west)
+			return fx.member(west, ref).Record.Current != old && fx.converged(ref, east, west)
 		})
 		fx.checkDuration("all", time.Since(began), 33*time.Second)
 	})
@@ -169,7 +169,7 @@ func TestNewLeaderKeepsDelay(t *testing.T) {
 			for range changes {
 				fx.regions[east].relay.Stop()
 				time.Sleep(200 * time.Millisecond)
-				fx.lead(fx.regions[east])
+				fx.startRelay(fx.regions[east])
 				time.Sleep(200 * time.Millisecond)
 			}
 			if again := fx.regions[east].relay.Lag()[1].NextDueMillis; again != due || due == 0 {
@@ -188,7 +188,7 @@ func TestFrequentChangesAreNotDelayedForever(t *testing.T) {
 		fx.replicate(east, ref, west)
 		fx.within(time.Second, "converged", func() bool { return fx.converged(ref, east, west) && fx.idle() })
 		fx.lag(map[lagprofile.Class]time.Duration{lagprofile.Properties: 10 * time.Second})
-		before := fx.member(west, ref).Shared.Version
+		before := fx.member(west, ref).Record.Version
 		for i := range 12 {
 			if i%2 == 0 {
 				fx.rotation(east, ref, true)
@@ -197,7 +197,7 @@ func TestFrequentChangesAreNotDelayedForever(t *testing.T) {
 			}
 			time.Sleep(time.Second)
 		}
-		if !before.Less(fx.member(west, ref).Shared.Version) {
+		if !before.Less(fx.member(west, ref).Record.Version) {
 			t.Error("no change arrived in 12s despite a delay of 10s")
 		}
 	})
@@ -224,7 +224,7 @@ func TestPausedReplication(t *testing.T) {
 		}
 		for _, s := range fx.regions { // the pause must survive a leader change
 			s.relay.Stop()
-			fx.lead(s)
+			fx.startRelay(s)
 		}
 		time.Sleep(time.Minute)
 		if l := fx.member(west, other); l.State != family.None {

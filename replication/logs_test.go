@@ -27,7 +27,7 @@ func TestMaterialIsNeverLogged(t *testing.T) {
 				Place: s.place, ClusterID: cluster, Peers: peers, Region: s, Ring: s.ring, Bus: s.bus,
 				Settings: fx.settings, Logger: logger,
 			})
-			fx.lead(s)
+			fx.startRelay(s)
 		}
 
 		ref, passed := runKeyLifecycle(fx, fx.listen())
@@ -36,7 +36,7 @@ func TestMaterialIsNeverLogged(t *testing.T) {
 				t.Errorf("deliver a %s again: %v", p.kind, err)
 			}
 		}
-		for _, m := range fx.regions[east].family(ref).Shared.Materials {
+		for _, m := range fx.regions[east].family(ref).Record.Materials {
 			secrets = append(secrets, fx.regions[east].plain(t, ref, m.ID))
 		}
 	})

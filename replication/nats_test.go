@@ -54,7 +54,7 @@ func TestOverNATS(t *testing.T) {
 			t.Cleanup(bus.Close)
 			s.bus = bus
 			s.relay = fx.newRelay(s, peers)
-			fx.lead(s)
+			fx.startRelay(s)
 			t.Cleanup(s.relay.Stop)
 		}
 		ref := fx.create(east)
@@ -62,7 +62,7 @@ func TestOverNATS(t *testing.T) {
 		fx.within(10*time.Second, "replicas are enabled", func() bool { return fx.converged(ref, east, west, south) })
 		fx.handOff(east, ref, west)
 		fx.within(10*time.Second, "the primary has moved", func() bool {
-			return fx.regions[west].family(ref).Shared.Primary == west && fx.converged(ref, east, west, south)
+			return fx.regions[west].family(ref).Record.Primary == west && fx.converged(ref, east, west, south)
 		})
 		fx.sameMaterials(ref, west, east, south)
 	})

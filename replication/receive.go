@@ -257,8 +257,8 @@ func (s *session) decodeStatus(ctx context.Context, e *Envelope, m *relay.Messag
 	status := &family.ReceiveStatus{Status: b.Status}
 	m.Body = status
 	// Only the primary salvages key material from a status.
-	if l := s.local(m.Ref); l.Shared.Primary == s.config.Place.Region {
-		received, err := s.open(ctx, e, &l.Shared, b.Status.Applied, l.Held)
+	if l := s.local(m.Ref); l.Record.Primary == s.config.Place.Region {
+		received, err := s.open(ctx, e, &l.Record, b.Status.Applied, l.Held)
 		if err != nil {
 			return err
 		}

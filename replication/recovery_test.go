@@ -27,16 +27,16 @@ func TestRestoredPrimaryRecoversLostState(t *testing.T) {
 		forgotten := fx.rotate(east, ref)
 		fx.replicate(east, ref, south)
 		fx.within(10*time.Second, "the rotation is done", func() bool {
-			return fx.converged(ref, east, west, south) && fx.regions[south].family(ref).Shared.Current == forgotten
+			return fx.converged(ref, east, west, south) && fx.regions[south].family(ref).Record.Current == forgotten
 		})
 		secret := fx.regions[west].plain(t, ref, forgotten)
-		before := fx.regions[west].family(ref).Shared.Version
+		before := fx.regions[west].family(ref).Record.Version
 
 		fx.network.Partition(east, south, true)
 		fx.restore(east, backup, 2)
 		fx.within(10*time.Second, "the record is adopted and only south has not responded", func() bool {
 			l := fx.regions[east].family(ref)
-			return l.Shared.Version == before && strings.Join(l.Awaits, " ") == south
+			return l.Record.Version == before && strings.Join(l.Awaits, " ") == south
 		})
 		if l := fx.regions[east].family(ref); !l.Suspended {
 			t.Fatalf("resumed before %s responded", south)
@@ -48,11 +48,11 @@ func TestRestoredPrimaryRecoversLostState(t *testing.T) {
 		fx.network.Partition(east, south, false)
 		fx.within(time.Minute, "the key resumes", func() bool {
 			l := fx.regions[east].family(ref)
-			return !l.Suspended && fx.converged(ref, east, west, south) && before.Less(l.Shared.Version)
+			return !l.Suspended && fx.converged(ref, east, west, south) && before.Less(l.Record.Version)
 		})
 		l := fx.regions[east].family(ref)
-		if l.Shared.Version.Epoch <= before.Epoch || l.Shared.Primary != east {
-			t.Errorf("resumed at %v with primary %s, want an epoch after %d", l.Shared.Version, l.Shared.Primary, before.Epoch)
+		if l.Record.Version.Epoch <= before.Epoch || l.Record.Primary != east {
+			t.Errorf("resumed at %v with primary %s, want an epoch after %d", l.Record.Version, l.Record.Primary, before.Epoch)
 		}
 		if got := fx.regions[east].plain(t, ref, forgotten); !bytes.Equal(got, secret) {
 			t.Error("recovered key material differs from the original")
@@ -91,8 +91,8 @@ func TestRestoredRegionRecoversUnknownKey(t *testing.T) {
 			l := fx.regions[east].family(ref)
 			return l.State == family.Enabled && !l.Suspended && fx.converged(ref, east, west)
 		})
-		if l := fx.regions[east].family(ref); l.Shared.Primary != east || l.Halted != "" {
-			t.Errorf("primary %s, halted %q", l.Shared.Primary, l.Halted)
+		if l := fx.regions[east].family(ref); l.Record.Primary != east || l.Halted != "" {
+			t.Errorf("primary %s, halted %q", l.Record.Primary, l.Halted)
 		}
 	})
 }
@@ -140,7 +140,7 @@ func TestHandoffWorksSoonAfterRestore(t *testing.T) {
 							return err == nil
 						})
 						fx.within(15*time.Second, "the primary is "+to, func() bool {
-							return fx.regions[to].family(ref).Shared.Primary == to && fx.converged(ref, east, west, south)
+							return fx.regions[to].family(ref).Record.Primary == to && fx.converged(ref, east, west, south)
 						})
 					}
 				})
@@ -168,7 +168,7 @@ func TestTwoRegionsRestored(t *testing.T) {
 		fx.restore(east, eastern, 2)
 		fx.restore(west, western, 2)
 		fx.within(20*time.Second, "east has adopted south's record", func() bool {
-			return fx.regions[east].family(ref).Shared.Current == forgotten
+			return fx.regions[east].family(ref).Record.Current == forgotten
 		})
 		fx.within(20*time.Second, "east knows west's new life", func() bool {
 			var lives []family.Life

@@ -39,7 +39,7 @@ func TestIdleRegionsWriteNothing(t *testing.T) {
 			t.Errorf("ten idle minutes wrote records: %v, then %v", before, after)
 		}
 		stats := fx.regions[east].relay.Stats()
-		if stats.Digests < began.Digests+15 || stats.Differing != began.Differing {
+		if stats.Comparisons < began.Comparisons+15 || stats.Differing != began.Differing {
 			t.Errorf("comparisons: %+v, then %+v", began, stats)
 		}
 	})
@@ -54,7 +54,7 @@ func TestLossyNetwork(t *testing.T) {
 			fx.rotate(east, ref)
 			fx.handOff(east, ref, south)
 			fx.within(5*time.Minute, "the primary has moved", func() bool {
-				return fx.regions[south].family(ref).Shared.Primary == south && fx.converged(ref, east, west, south)
+				return fx.regions[south].family(ref).Record.Primary == south && fx.converged(ref, east, west, south)
 			})
 			fx.sameMaterials(ref, south, east, west)
 		})
@@ -143,7 +143,7 @@ func TestHandoffAcrossPartition(t *testing.T) {
 		fx.replicate(east, ref, west, south)
 		fx.within(time.Second, "converged", func() bool { return fx.converged(ref, east, west, south) })
 		fx.handOff(east, ref, west)
-		fx.within(time.Second, "east has relinquished the primary role", func() bool { return fx.regions[east].family(ref).Shared.Primary == west })
+		fx.within(time.Second, "east has relinquished the primary role", func() bool { return fx.regions[east].family(ref).Record.Primary == west })
 		for _, pair := range [][2]string{{east, west}, {west, east}} {
 			fx.network.Partition(pair[0], pair[1], true)
 		}
@@ -153,7 +153,7 @@ func TestHandoffAcrossPartition(t *testing.T) {
 			fx.network.Partition(pair[0], pair[1], false)
 		}
 		fx.within(10*time.Second, "west is primary everywhere", func() bool {
-			return fx.regions[west].family(ref).Shared.Primary == west && fx.converged(ref, east, west, south)
+			return fx.regions[west].family(ref).Record.Primary == west && fx.converged(ref, east, west, south)
 		})
 	})
 }
@@ -166,13 +166,13 @@ func TestThirdRegionForwardsHandoffOffer(t *testing.T) {
 		fx.replicate(east, ref, west, south)
 		fx.within(time.Second, "converged", func() bool { return fx.converged(ref, east, west, south) && fx.idle() })
 		fx.handOff(east, ref, west)
-		fx.within(time.Second, "east has relinquished the primary role", func() bool { return fx.regions[east].family(ref).Shared.Primary == west })
+		fx.within(time.Second, "east has relinquished the primary role", func() bool { return fx.regions[east].family(ref).Record.Primary == west })
 		fx.network.Partition(east, west, true)
 		fx.network.Partition(west, east, true)
 		fx.network.Wipe()
 		fx.within(3*time.Minute, "west is primary, and south knows", func() bool {
 			l := fx.regions[west].family(ref)
-			return l.Shared.Primary == west && l.Shared.Version == fx.regions[south].family(ref).Shared.Version
+			return l.Record.Primary == west && l.Record.Version == fx.regions[south].family(ref).Record.Version
 		})
 		fx.network.Partition(east, west, false)
 		fx.network.Partition(west, east, false)
@@ -196,8 +196,8 @@ func TestLeaderChangeDuringReplicaCreation(t *testing.T) {
 				t.Errorf("a stopped relay has a lag: %v", lag)
 			}
 			time.Sleep(3 * time.Second)
-			fx.lead(fx.regions[east])
-			fx.lead(fx.regions[west])
+			fx.startRelay(fx.regions[east])
+			fx.startRelay(fx.regions[west])
 			fx.within(10*time.Second, "converged", func() bool { return fx.converged(ref, east, west, south) })
 			fx.sameMaterials(ref, east, west, south)
 		})
@@ -212,14 +212,14 @@ func TestNewLeaderFinishesReplica(t *testing.T) {
 		fx.regions[west].relay.Stop()
 		ref := fx.create(east)
 		fx.replicate(east, ref, west)
-		rec := fx.regions[east].family(ref).Shared
+		rec := fx.regions[east].family(ref).Record
 		m, secrets := fx.regions[west].material(t, ref)
 		m.ID, secrets[0].ID = rec.Current, rec.Current
 		fx.do(west, keyengine.ReceiveRecord{Record: rec, Materials: []keyengine.NewMaterial{m}}, secrets...)
 		if l := fx.regions[west].family(ref); l.State != family.Creating || len(l.Held) != 1 {
 			t.Fatalf("west is %v and holds %d", l.State, len(l.Held))
 		}
-		fx.lead(fx.regions[west])
+		fx.startRelay(fx.regions[west])
 		fx.within(time.Second, "west is enabled", func() bool { return fx.regions[west].family(ref).State == family.Enabled })
 	})
 }
@@ -233,7 +233,7 @@ func TestNewLeaderResendsStatus(t *testing.T) {
 		// the next leader must find it by other means.
 		fx.regions[west].relay.Stop()
 		fx.do(west, keyengine.DisableKey{Request: &kmsapi.DisableKeyRequest{KeyId: &ref.KeyID}})
-		fx.lead(fx.regions[west])
+		fx.startRelay(fx.regions[west])
 		fx.within(time.Second, "east knows", func() bool {
 			l := fx.regions[east].family(ref)
 			return len(l.Statuses) == 1 && l.Statuses[0].State == family.Disabled
@@ -259,7 +259,7 @@ func TestAntiEntropyRepairsLostObligation(t *testing.T) {
 				t.Error("there was no obligation to lose")
 			}
 		})
-		fx.lead(s)
+		fx.startRelay(s)
 		fx.within(time.Second, "converged", func() bool { return fx.converged(ref, east, west) })
 		if s.relay.Stats().Differing == 0 {
 			t.Error("the digest found nothing")
@@ -275,7 +275,7 @@ func TestLargeBacklogConverges(t *testing.T) {
 			refs = append(refs, fx.create(east))
 			fx.replicate(east, refs[len(refs)-1], west)
 		}
-		fx.lead(fx.regions[east])
+		fx.startRelay(fx.regions[east])
 		fx.within(30*time.Second, "all converged", func() bool {
 			for _, ref := range refs {
 				if !fx.converged(ref, east, west) {
@@ -295,12 +295,12 @@ func TestRotationWaitsForEveryMember(t *testing.T) {
 		fx.network.Partition(east, south, true)
 		id := fx.rotate(east, ref)
 		time.Sleep(time.Minute)
-		if l := fx.regions[east].family(ref); l.Shared.Current == id || l.Shared.Pending != id {
+		if l := fx.regions[east].family(ref); l.Record.Current == id || l.Record.Pending != id {
 			t.Error("a material is current that south does not hold")
 		}
 		fx.network.Partition(east, south, false)
 		fx.within(10*time.Second, "rotated everywhere", func() bool {
-			return fx.regions[south].family(ref).Shared.Current == id && fx.converged(ref, east, west, south)
+			return fx.regions[south].family(ref).Record.Current == id && fx.converged(ref, east, west, south)
 		})
 		fx.sameMaterials(ref, east, west, south)
 	})
@@ -450,7 +450,7 @@ func TestDeclinedReplicaIsMarkedGone(t *testing.T) {
 		ref := fx.create(east)
 		fx.replicate(east, ref, west)
 		fx.within(time.Second, "the member is gone", func() bool {
-			for _, m := range fx.regions[east].family(ref).Shared.Members {
+			for _, m := range fx.regions[east].family(ref).Record.Members {
 				if m.Region == west {
 					return m.Gone
 				}

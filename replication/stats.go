@@ -10,15 +10,15 @@ import (
 
 // Stats holds a Relay's cumulative counters.
 type Stats struct {
-	Sent      uint64 // requests sent, including probes and digests
-	Responses uint64
-	Received  uint64 // authenticated requests served
-	Rejected  uint64 // local requests that a peer rejected
-	Poison    uint64 // forged or malformed messages received
-	Resealed  uint64 // received messages whose key material could not be decrypted
-	Rewrapped uint64 // key materials received and rewrapped
-	Digests   uint64 // anti-entropy rounds initiated
-	Differing uint64 // keys that anti-entropy found out of sync
+	Sent        uint64 // requests sent, including probes and digests
+	Responses   uint64
+	Received    uint64 // authenticated requests served
+	Rejected    uint64 // local requests that a peer rejected
+	Poison      uint64 // forged or malformed messages received
+	Resealed    uint64 // received messages whose key material could not be decrypted
+	Rewrapped   uint64 // key materials received and rewrapped
+	Comparisons uint64 // anti-entropy rounds initiated
+	Differing   uint64 // keys that anti-entropy found out of sync
 }
 
 type counters struct {
@@ -31,7 +31,7 @@ func (r *Relay) Stats() Stats {
 	return Stats{
 		Sent: c.sent.Load(), Responses: c.responses.Load(), Received: c.received.Load(), Rejected: c.rejected.Load(),
 		Poison: c.poison.Load(), Resealed: c.resealed.Load(), Rewrapped: c.rewrapped.Load(),
-		Digests: c.digests.Load(), Differing: c.differing.Load(),
+		Comparisons: c.digests.Load(), Differing: c.differing.Load(),
 	}
 }
 

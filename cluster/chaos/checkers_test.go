@@ -42,7 +42,7 @@ func TestDefaultRunIsChecked(t *testing.T) {
 	if len(h.Spans()) == 0 {
 		t.Error("the run had no faults")
 	}
-	verdicts := clients.All(h, clients.Options{})
+	verdicts := clients.CheckAll(h, clients.Options{})
 	for _, v := range verdicts {
 		if v.Result() != "ok" {
 			t.Error(v)
@@ -56,7 +56,7 @@ func TestDefaultRunIsChecked(t *testing.T) {
 // TestCheckersScale is a benchmark of the checkers on two histories of the default workload, one ten
 // times as long as the other. It needs a testing.T to record them in virtual time.
 func TestCheckersScale(t *testing.T) {
-	sizetest.Long(t, "")
+	sizetest.OnRequest(t, "")
 	length := sizetest.Duration(t, 15*time.Second) // of the shorter run
 	var calls, seconds, bytes [2]float64
 	for i, length := range []time.Duration{length, 10 * length} {
@@ -64,7 +64,7 @@ func TestCheckersScale(t *testing.T) {
 		runtime.GC()
 		result := testing.Benchmark(func(b *testing.B) {
 			for b.Loop() {
-				clients.All(h, clients.Options{})
+				clients.CheckAll(h, clients.Options{})
 			}
 		})
 		calls[i] = float64(len(h.Entries))

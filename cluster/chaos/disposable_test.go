@@ -136,7 +136,7 @@ func TestAdvanceThatMissesARegionIsIncomplete(t *testing.T) {
 
 func TestNodeClientsObeyPace(t *testing.T) {
 	t.Parallel()
-	o := chaos.Options{For: 5 * time.Second, Clients: 2, Pace: time.Hour, NodeClients: true, Schedule: chaos.Schedule{}}
+	o := chaos.Options{For: 5 * time.Second, Clients: 2, Pace: time.Hour, ExtraClients: true, Schedule: chaos.Schedule{}}
 	report, _ := runInTwoRegions(t, true, o, nil)
 	for _, name := range []string{"reader us-east-1/1", "reader eu-west-1/1", "mover 3", "deleter 3"} {
 		i := slices.IndexFunc(report.ByClient, func(c chaos.Count) bool { return strings.HasPrefix(c.Name, name) })
@@ -153,7 +153,7 @@ func TestNodeClientsObeyPace(t *testing.T) {
 func TestReplicasAreAskedToActAsPrimary(t *testing.T) {
 	sizetest.Slow(t)
 	t.Parallel()
-	o := chaos.Options{For: 8 * time.Second, Clients: 2, NodeClients: true, FamiliesOnly: true}
+	o := chaos.Options{For: 8 * time.Second, Clients: 2, ExtraClients: true, FamiliesOnly: true}
 	o.Operations = []string{"UpdatePrimaryRegion"}
 	o.Schedule = chaos.Schedule{}
 	o.History = filepath.Join(t.TempDir(), "run.jsonl")

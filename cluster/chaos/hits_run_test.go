@@ -49,7 +49,7 @@ func TestRuleExcusesOnlyItsHits(t *testing.T) {
 		edited := *h
 		edited.Entries = slices.Clone(h.Entries)
 		edit(&edited.Entries[i])
-		if !slices.ContainsFunc(clients.All(&edited, clients.Options{}), isViolated) {
+		if !slices.ContainsFunc(clients.CheckAll(&edited, clients.Options{}), isViolated) {
 			t.Errorf("%s passes", name)
 		}
 	}
@@ -62,7 +62,7 @@ func TestRuleExcusesOnlyItsHits(t *testing.T) {
 	h.Injected = nil
 	h.Entries = slices.DeleteFunc(h.Entries, func(e history.Entry) bool { return e.Injected != "" })
 	h.Marks = append(h.Marks, history.Mark{Text: history.HitsMissed})
-	verdicts := clients.All(h, clients.Options{})
+	verdicts := clients.CheckAll(h, clients.Options{})
 	if verdicts[0].Undecided != history.HitsMissed || slices.ContainsFunc(verdicts, isViolated) {
 		t.Errorf("after missed hits, got the verdicts %v, want only the first to be undecided", verdicts)
 	}

@@ -35,7 +35,7 @@ func TestLinearizable(t *testing.T) {
 		for i := range h.Entries {
 			h.Entries[i].Level = "strong"
 		}
-		if clients.All(h, clients.Options{})[0].Violation != "" {
+		if clients.CheckAll(h, clients.Options{})[0].Violation != "" {
 			stats.count(stale)
 		}
 		return found

@@ -111,7 +111,7 @@ var productMutants = []struct {
 	}},
 }, {
 	"a Region that has not reported counts as converged", 10, "a wait for convergence returned", [][3]string{
-		{"../internal/client/lag.go", "round[c.File.Regions[i].Name] = report", "if report != nil {\nround[c.File.Regions[i].Name] = report\n}"},
+		{"../internal/client/lag.go", "round[c.Layout.Regions[i].Name] = report", "if report != nil {\nround[c.Layout.Regions[i].Name] = report\n}"},
 		{"../internal/client/converge/wait.go", " || (len(report.Links) == 0 && len(round) > 1)", ""},
 	},
 }}

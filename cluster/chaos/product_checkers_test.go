@@ -22,7 +22,7 @@ func (fx *fixture) setInitialLag() {
 // TestProductRecordingsAreAccepted runs one plan of the product search under each combination of a lag
 // profile and a consistency level. TestProductSearch samples those combinations.
 func TestProductRecordingsAreAccepted(t *testing.T) {
-	sizetest.Long(t, "soak PART=recordings")
+	sizetest.OnRequest(t, "soak PART=recordings")
 	s := &productSearch{routes: loadRoutes(t), stats: &counters{n: map[string]int{}}}
 	seed := uint64(sizetest.Seed(t, 1))
 	for n := range len(lagprofile.Presets()) * len(levels) {

@@ -166,7 +166,7 @@ func (fx *fixture) checkHistory() {
 	kmstest.OK(fx.t, fx.recorder.Flush())
 	h, err := history.Read(bytes.NewReader(fx.history.Bytes()))
 	kmstest.OK(fx.t, err)
-	for _, v := range clients.All(h, clients.Options{}) {
+	for _, v := range clients.CheckAll(h, clients.Options{}) {
 		fx.checkVerdict(v)
 	}
 }

@@ -21,13 +21,13 @@ func runNodeClients(t *testing.T, isDisposable bool, length time.Duration, fault
 	schedule, err := chaos.ParseSchedule(faults)
 	kmstest.OK(t, err)
 	o := chaos.Options{
-		For:         length,
-		Clients:     2,
-		Operations:  []string{"DescribeKey"},
-		NodeClients: true,
-		Disposable:  isDisposable,
-		Schedule:    append(chaos.Schedule{}, schedule...),
-		History:     filepath.Join(t.TempDir(), "run.jsonl"),
+		For:          length,
+		Clients:      2,
+		Operations:   []string{"DescribeKey"},
+		ExtraClients: true,
+		Disposable:   isDisposable,
+		Schedule:     append(chaos.Schedule{}, schedule...),
+		History:      filepath.Join(t.TempDir(), "run.jsonl"),
 	}
 	synctest.Test(t, func(t *testing.T) {
 		c := bubbletest.New(t, bubbletest.Options{Options: operate.Options{Regions: []string{"us-east-1"}, Nodes: 3}})

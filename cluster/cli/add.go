@@ -15,7 +15,7 @@ import (
 func (a *app) addNode() *cobra.Command {
 	var readReplica bool
 	maxNodes := strconv.Itoa(layout.MaxNodes)
-	cmd := a.declare(traits{outlivesReaders: true, wait: waitAtArgs(waitcause.Joined)}, &cobra.Command{
+	cmd := a.declare(traits{survivesClosedPipe: true, wait: waitAtArgs(waitcause.Joined)}, &cobra.Command{
 		Use:   "add REGION|NODE",
 		Short: "Add a node to a running Region",
 		Long: `Adds a node to a running Region, with the lowest free number or the given one (us-east-1/4). A

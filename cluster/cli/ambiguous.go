@@ -123,7 +123,7 @@ func (t target) serves(dir string, file *layout.Cluster) bool {
 
 // flagFor returns the flag that selects a remote target for the running command.
 func (a *app) flagFor(t target) string {
-	if !a.traitsOf(a.command).overHTTP && t.hasLocalDir() {
+	if !a.traitsOf(a.command).acceptsEndpoint && t.hasLocalDir() {
 		return "--data " + shellquote.Join(t.overview.Dir)
 	}
 	return "--endpoint " + shellquote.Join(t.remote.URL)

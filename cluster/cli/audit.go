@@ -16,7 +16,7 @@ import (
 func (a *app) audit() *cobra.Command {
 	var q client.AuditQuery
 	var code string
-	cmd := a.declare(traits{readOnly: true, view: true, overHTTP: true}, &cobra.Command{
+	cmd := a.declare(traits{readOnly: true, view: true, acceptsEndpoint: true}, &cobra.Command{
 		Use:   "audit",
 		Short: "Show the audit log in CloudTrail format",
 		Long: `Shows the audit records of API requests and of the Regions' automatic actions, merged by time.

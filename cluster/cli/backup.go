@@ -16,7 +16,7 @@ import (
 
 func (a *app) backup() *cobra.Command {
 	var o operate.BackupOptions
-	cmd := a.declare(traits{readOnly: true, view: true, outlivesReaders: true}, &cobra.Command{
+	cmd := a.declare(traits{readOnly: true, view: true, survivesClosedPipe: true}, &cobra.Command{
 		Use:   "backup [REGION FILE]",
 		Short: "Back up all Regions, or one",
 		Long: `Writes each Region's state, event log and encrypted key material to a new file in --to, saves its

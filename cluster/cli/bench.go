@@ -33,7 +33,7 @@ type benchFlags struct {
 
 func (a *app) bench() *cobra.Command {
 	var o benchFlags
-	cmd := a.declare(traits{handlesSignal: true, outlivesReaders: true}, &cobra.Command{
+	cmd := a.declare(traits{handlesSignal: true, survivesClosedPipe: true}, &cobra.Command{
 		Use:   "bench",
 		Short: "Benchmark a running cluster against a baseline or other servers",
 		Long: `Sends the same requests to the cluster in --data and to each server in --against, in alternating

@@ -17,7 +17,7 @@ import (
 
 func (a *app) calls() *cobra.Command {
 	var filter rules.Filter
-	cmd := a.declare(traits{readOnly: true, overHTTP: true}, &cobra.Command{
+	cmd := a.declare(traits{readOnly: true, acceptsEndpoint: true}, &cobra.Command{
 		Use:   "calls",
 		Short: "List the KMS requests that the gateway received",
 		Long: `Lists the latest 10,000 KMS requests, oldest first, and with --account also that account's older

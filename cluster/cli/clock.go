@@ -24,7 +24,7 @@ func (a *app) clock() *cobra.Command {
 		Args: exactly(0),
 		RunE: a.withControlPlane(a.clockStatus),
 	})
-	cmd := a.declare(traits{readOnly: true, overHTTP: true}, &cobra.Command{
+	cmd := a.declare(traits{readOnly: true, acceptsEndpoint: true}, &cobra.Command{
 		Use:   "clock",
 		Short: "Show or advance the Regions' clock",
 		Long: `Shows or advances Region time, the clock behind key deletion, automatic rotation, expiry and

@@ -126,7 +126,7 @@ func (a *app) regionNodes(ctx context.Context) (regions []gateway.RegionOverview
 	if err != nil {
 		return nil
 	}
-	for _, r := range c.File.Regions {
+	for _, r := range c.Layout.Regions {
 		regions = append(regions, gateway.RegionOverview{Region: r.Name, Nodes: r.Names()})
 	}
 	return regions

@@ -18,7 +18,7 @@ import (
 const consolePath = "/_meridian/"
 
 func (a *app) console() *cobra.Command {
-	return a.declare(traits{readOnly: true, overHTTP: true, handlesSignal: true}, &cobra.Command{
+	return a.declare(traits{readOnly: true, acceptsEndpoint: true, handlesSignal: true}, &cobra.Command{
 		Use:   "console",
 		Short: "Print the URL of the web console",
 		Long: `Prints the URL of the web console, which shows the cluster's events and pending replication and
@@ -60,7 +60,7 @@ func (a *app) consoleURL(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	address := "http://" + c.File.Addr(c.File.Port) + consolePath
+	address := "http://" + c.Layout.Addr(c.Layout.Port) + consolePath
 	// Scripts take the code from the URL whenever there is an identity file, even if nothing asks for it.
 	_, err = os.Stat(c.Dir.IdentityFile())
 	if errors.Is(err, fs.ErrNotExist) && console.AllowsAnonymous(c) {

@@ -18,7 +18,7 @@ import (
 func (a *app) describe() *cobra.Command {
 	var regions []string
 	var asOf string
-	cmd := a.declare(traits{readOnly: true, view: true, overHTTP: true}, &cobra.Command{
+	cmd := a.declare(traits{readOnly: true, view: true, acceptsEndpoint: true}, &cobra.Command{
 		Use:   "describe KEY",
 		Short: "Show a key's state in every Region, side by side",
 		Long: `Shows a key's role, state, key material, versions and replication progress in each Region. KEY

@@ -19,7 +19,7 @@ import (
 func (a *app) diff() *cobra.Command {
 	var region string
 	regionNames := complete(a.regionNames, noFiles)
-	cmd := a.declare(traits{readOnly: true, view: true, overHTTP: true}, &cobra.Command{
+	cmd := a.declare(traits{readOnly: true, view: true, acceptsEndpoint: true}, &cobra.Command{
 		Use:   "diff KEY A B",
 		Short: "Compare a key between two Regions or two points in time",
 		Long: `Shows how a key differs between A and B, which are either two Regions or two points in one

@@ -13,7 +13,7 @@ import (
 )
 
 func (a *app) doctor() *cobra.Command {
-	return a.declare(traits{readOnly: true, overHTTP: true}, &cobra.Command{
+	return a.declare(traits{readOnly: true, acceptsEndpoint: true}, &cobra.Command{
 		Use:   "doctor",
 		Short: "Diagnose common problems",
 		Long: `Checks the data directory, ports, processes, active faults, environment variables, clock, and

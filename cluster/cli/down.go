@@ -20,7 +20,7 @@ import (
 
 func (a *app) down() *cobra.Command {
 	var purge bool
-	cmd := a.declare(traits{ownsDataDir: true, outlivesReaders: true}, &cobra.Command{
+	cmd := a.declare(traits{ownsDataDir: true, survivesClosedPipe: true}, &cobra.Command{
 		Use:   "down",
 		Short: "Stop the cluster",
 		Long: `Stops every process of the cluster on this machine. The data is kept unless you add --purge, which

@@ -226,7 +226,7 @@ func scriptError(stages *dropin.Stages, dir string) error {
 // LocalStack, it runs the user's init scripts: those of the ready stage before it prints "Ready.", and
 // those of the shutdown stage at the end.
 func (a *app) serveDropIn(ctx context.Context, c *inprocess.Cluster, f *serveFlags, stages *dropin.Stages) error {
-	config := c.Client().File
+	config := c.Client().Layout
 	endpoint := "http://" + config.Addr(config.Port)
 	// f.emulator holds the settings from LocalStack's and local-kms's environment variables. Its Region becomes
 	// the default of the user and the scripts if the cluster has it. Its account applies only to a new cluster.

@@ -14,7 +14,7 @@ import (
 
 func (a *app) envCommand() *cobra.Command {
 	var secure bool
-	cmd := a.declare(traits{readOnly: true, overHTTP: true, configuresClients: true}, &cobra.Command{
+	cmd := a.declare(traits{readOnly: true, acceptsEndpoint: true, configuresClients: true}, &cobra.Command{
 		Use:   "env",
 		Short: "Print environment variables that point AWS clients at the cluster",
 		Long: `Prints shell commands that set the environment variables for AWS clients to use the cluster.

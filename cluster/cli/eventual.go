@@ -13,7 +13,7 @@ import (
 
 func (a *app) eventualConsistency() *cobra.Command {
 	var seed uint64
-	cmd := a.declare(traits{setting: true, overHTTP: true}, &cobra.Command{
+	cmd := a.declare(traits{setting: true, acceptsEndpoint: true}, &cobra.Command{
 		Use:   "eventual-consistency [WINDOW|off]",
 		Short: "Show or set how long reads may be stale",
 		Long: `Lets requests see the earlier state for up to WINDOW after a change, as at AWS and as

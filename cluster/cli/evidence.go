@@ -20,7 +20,7 @@ import (
 // drawEvents returns a key's events with a column for each Region. The text says if a Region could not be read.
 func drawEvents(ctx context.Context, c *client.Client, key string) string {
 	const eventColumnWidth = 60 // for each Region
-	regions := c.File.Names()
+	regions := c.Layout.Names()
 	var text strings.Builder
 	out := escape.Writer(&text)
 	diagram := timeline.NewDiagram(out, regions, timeline.Layout{Width: eventColumnWidth * max(len(regions), 2)})

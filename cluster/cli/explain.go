@@ -25,7 +25,7 @@ import (
 
 func (a *app) explain() *cobra.Command {
 	var o explainFlags
-	cmd := a.declare(traits{readOnly: true, view: true, overHTTP: true}, &cobra.Command{
+	cmd := a.declare(traits{readOnly: true, view: true, acceptsEndpoint: true}, &cobra.Command{
 		Use:   "explain [REQUEST] | explain --principal ARN --action kms:ACTION | explain --policy FILE",
 		Short: "Explain why a request was denied or failed, or would be denied",
 		Long: `Shows why a request failed, as far as the server knows, and the next step. For a denial, it shows

@@ -22,7 +22,7 @@ import (
 func (a *app) faultCommand(kind fault.Kind, short, long, example string) *cobra.Command {
 	spec := faultspec.Lookup(string(kind))
 	var duration time.Duration
-	cmd := a.declare(traits{overHTTP: true, wait: waitInCluster(waitcause.Response)}, &cobra.Command{
+	cmd := a.declare(traits{acceptsEndpoint: true, wait: waitInCluster(waitcause.Response)}, &cobra.Command{
 		Use:   string(kind) + " A B",
 		Short: short,
 		Long: long + `

@@ -16,7 +16,7 @@ import (
 )
 
 func (a *app) faults() *cobra.Command {
-	cmd := a.declare(traits{readOnly: true, overHTTP: true}, &cobra.Command{
+	cmd := a.declare(traits{readOnly: true, acceptsEndpoint: true}, &cobra.Command{
 		Use:   "faults",
 		Short: "List everything that was injected",
 		Long: `Lists network faults, fault rules, stopped and paused nodes, paused replication, the lag profile,

@@ -11,7 +11,7 @@ import (
 const baselineName = "floor"
 
 func (a *app) baseline() *cobra.Command {
-	return a.declare(traits{handlesSignal: true, outlivesReaders: true}, &cobra.Command{
+	return a.declare(traits{handlesSignal: true, survivesClosedPipe: true}, &cobra.Command{
 		Use:   baselineName,
 		Short: "Run the baseline server for bench until stdin is closed",
 		Args:  exactly(0),

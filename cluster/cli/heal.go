@@ -18,7 +18,7 @@ import (
 
 func (a *app) heal() *cobra.Command {
 	var request controlapi.Heal
-	cmd := a.declare(traits{overHTTP: true, wait: healWait}, &cobra.Command{
+	cmd := a.declare(traits{acceptsEndpoint: true, wait: healWait}, &cobra.Command{
 		Use:   "heal [A B]",
 		Short: "Remove injected network faults and fault rules",
 		Long: `Removes the network faults between two Regions or nodes. Without arguments, removes all

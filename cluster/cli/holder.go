@@ -36,7 +36,7 @@ and listens on the node's internal port for the request to resume.`,
 					_ = syscall.Kill(pid, syscall.SIGKILL)
 				}
 			})
-			return node.RunPauseHelper(c.Dir, name, pid, port, operate.Logger(c.File, a.err))
+			return node.RunPauseHelper(c.Dir, name, pid, port, operate.Logger(c.Layout, a.err))
 		}),
 	})
 	cmd.Flags().StringVar(&name, "name", "", "name of the node to pause")

@@ -82,7 +82,7 @@ a kmsuser account. Prints the AWS CLI command that creates a custom key store fo
 		Args:              exactly(1),
 		ValidArgsFunction: a.completeTargets(),
 		RunE: with(a.client, func(_ context.Context, c *client.Client, args []string) error {
-			if _, ok := c.File.Region(args[0]); !ok {
+			if _, ok := c.Layout.Region(args[0]); !ok {
 				return fmt.Errorf("%w: the cluster has no Region %q", operate.ErrUsage, args[0])
 			}
 			if password == "" {

@@ -15,9 +15,9 @@ func (a *app) invite() *cobra.Command {
 	var readReplica bool
 	var within time.Duration
 	cmd := a.declare(traits{
-		handlesSignal:   true,
-		outlivesReaders: true,
-		wait:            waitAtArgs(waitcause.Leader),
+		handlesSignal:      true,
+		survivesClosedPipe: true,
+		wait:               waitAtArgs(waitcause.Leader),
 	}, &cobra.Command{
 		Use:   "invite REGION|NODE",
 		Short: "Add a node that runs on another machine",

@@ -15,7 +15,7 @@ import (
 
 func (a *app) join() *cobra.Command {
 	var req membership.JoinRequest
-	cmd := a.declare(traits{ownsDataDir: true, handlesSignal: true, outlivesReaders: true}, &cobra.Command{
+	cmd := a.declare(traits{ownsDataDir: true, handlesSignal: true, survivesClosedPipe: true}, &cobra.Command{
 		Use:   "join [TOKEN]",
 		Short: "Join a cluster on another machine and run one of its nodes",
 		Long: `Joins a cluster on another machine and runs one node in the foreground until interrupted. The

@@ -32,7 +32,7 @@ func (a *app) keys() *cobra.Command {
 	var regions []string
 	var account string
 	limit := defaultRowLimit
-	cmd := a.declare(traits{readOnly: true, view: true, overHTTP: true}, &cobra.Command{
+	cmd := a.declare(traits{readOnly: true, view: true, acceptsEndpoint: true}, &cobra.Command{
 		Use:   "keys",
 		Short: "List the keys of all accounts and Regions",
 		Long:  "Lists every key with its state and aliases. A multi-Region key has one row per Region.",

@@ -8,5 +8,5 @@ import (
 
 func (a *app) kill() *cobra.Command {
 	cmd := a.nodeCommand("kill", "Kill nodes (SIGKILL)", "Kills nodes immediately, simulating a crash.", true)
-	return a.declare(traits{overHTTP: true, wait: waitAtArgs(waitcause.Response)}, cmd)
+	return a.declare(traits{acceptsEndpoint: true, wait: waitAtArgs(waitcause.Response)}, cmd)
 }

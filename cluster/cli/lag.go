@@ -25,7 +25,7 @@ import (
 
 func (a *app) lag() *cobra.Command {
 	var o lagFlags
-	cmd := a.declare(traits{readOnly: true, view: true, overHTTP: true, wait: convergenceWait}, &cobra.Command{
+	cmd := a.declare(traits{readOnly: true, view: true, acceptsEndpoint: true, wait: convergenceWait}, &cobra.Command{
 		Use:   "lag",
 		Short: "Show replication lag between Regions",
 		Long: `Shows, for each pair of Regions, whether the link is up, how many keys have pending replication,

@@ -54,7 +54,7 @@ func logNames(ctx context.Context, c *client.Client, args []string) ([]string, e
 	others := []string{startfail.Gateway, startfail.Supervisor}
 	switch {
 	case len(args) == 0:
-		return append(c.File.Nodes(), others...), nil
+		return append(c.Layout.Nodes(), others...), nil
 	case slices.Contains(others, args[0]):
 		return args, nil
 	}

@@ -35,9 +35,9 @@ func (a *app) scrapeConfig() *cobra.Command {
 		Example: `  meridian metrics scrape-config > prometheus.yml`,
 		Args:    exactly(0),
 		RunE: with(a.client, func(_ context.Context, c *client.Client, _ []string) error {
-			text := metrics.ScrapeConfig(c.File)
+			text := metrics.ScrapeConfig(c.Layout)
 			if nodenet.InMemory(c.Network) {
-				text = metrics.SingleProcessScrapeConfig(c.File)
+				text = metrics.SingleProcessScrapeConfig(c.Layout)
 			}
 			return a.show(map[string]string{"config": text}, text)
 		}),

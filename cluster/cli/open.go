@@ -109,12 +109,12 @@ func controlClient(ctx context.Context, c *client.Client) (*controlapi.Client, e
 	}
 	o, err := gateway.FetchOverview(ctx, c)
 	switch {
-	case errors.Is(err, syscall.ECONNREFUSED), err == nil && o.ClusterID != c.File.ID:
+	case errors.Is(err, syscall.ECONNREFUSED), err == nil && o.ClusterID != c.Layout.ID:
 		if process.Gateway(c.Dir).Alive() {
 			return nil, errGatewayUnreachable
 		}
 		if o.ClusterID != "" {
-			return nil, hiddenServerError{string(c.Dir), c.File.Addr(c.File.Port)}
+			return nil, hiddenServerError{string(c.Dir), c.Layout.Addr(c.Layout.Port)}
 		}
 		return nil, errNoGateway
 	case err != nil:

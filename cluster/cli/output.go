@@ -146,7 +146,7 @@ func (a *app) printEndpoints(c *operate.Cluster, env string) error {
 		Region   string `json:"region"`
 		Endpoint string `json:"endpoint"`
 	}
-	file := c.Client().File
+	file := c.Client().Layout
 	gatewayURL := "http://" + file.Addr(file.Port)
 	var regions []endpoint
 	for _, r := range file.Regions {

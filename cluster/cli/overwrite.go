@@ -78,19 +78,19 @@ func (a *app) checkOutput(flag, path string) error {
 	parts := recording.Files(path)
 	isRerun := flag == "record" && len(parts) > 0 && recording.ByChaos(parts[0].Header)
 
-	var victim string
+	var reason string
 	switch {
 	case a.isInput(path):
-		victim = "is an input of this command"
+		reason = "is an input of this command"
 	case len(parts) > 0 && !isRerun:
-		victim = "is a recording that this command did not write"
+		reason = "is a recording that this command did not write"
 	case datadir.IsClusterData(resolved):
-		victim = "belongs to a cluster's data"
+		reason = "belongs to a cluster's data"
 	default:
 		return nil
 	}
 	return fmt.Errorf("%w: --%s would overwrite %s, which %s: choose another name",
-		operate.ErrUsage, flag, path, victim)
+		operate.ErrUsage, flag, path, reason)
 }
 
 func (a *app) isInput(path string) bool {

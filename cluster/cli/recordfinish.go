@@ -38,7 +38,7 @@ type finishFlags struct {
 
 func (a *app) recordFinish() *cobra.Command {
 	var o finishFlags
-	cmd := a.declare(traits{outlivesReaders: true, unwatched: true}, &cobra.Command{
+	cmd := a.declare(traits{survivesClosedPipe: true, noWaitWatcher: true}, &cobra.Command{
 		Use:   "finish FILE",
 		Short: "Stop the recording and check it, as a test's last step",
 		Long: `Waits for convergence, stops the recording that was started with FILE, and checks it. The test
@@ -98,7 +98,7 @@ func (a *app) finishRecording(ctx context.Context, c *client.Client, file string
 		a.printEvidence(kept)
 		return fmt.Errorf("%w: %w", operate.ErrUsage, errReported)
 	}
-	verdicts := clients.All(h, clients.Options{Search: 30 * time.Second})
+	verdicts := clients.CheckAll(h, clients.Options{SearchTimeout: 30 * time.Second})
 	doubts = append(doubts, inconclusiveReasons(missing, verdicts)...)
 	if active { // otherwise, a crash may be later than the recording
 		crashes, caveats := checkExits(c, h.Header.Began)
@@ -112,7 +112,7 @@ func (a *app) finishRecording(ctx context.Context, c *client.Client, file string
 
 	for _, v := range verdicts {
 		for i, note := range v.Notes {
-			v.Notes[i] = strings.TrimSuffix(note, advice.StopConverged)
+			v.Notes[i] = strings.TrimSuffix(note, advice.RecordStopHint)
 		}
 	}
 
@@ -138,7 +138,7 @@ func checkExits(c *client.Client, since time.Time) (verdicts []clients.Verdict, 
 	if err != nil {
 		caveats = append(caveats, "not judged: crashes of removed nodes: "+err.Error())
 	}
-	nodes, missing := nodelog.Nodes(c.Dir, c.File, faults, since)
+	nodes, missing := nodelog.Nodes(c.Dir, c.Layout, faults, since)
 	for _, node := range missing {
 		caveats = append(caveats, "not judged: crashes of node "+node+": its log was deleted or is on another machine")
 	}
@@ -155,7 +155,7 @@ func checkExits(c *client.Client, since time.Time) (verdicts []clients.Verdict, 
 // panicWarnings describes the recovered panics since the given time, which do not fail the check.
 func panicWarnings(c *client.Client, since time.Time) (warnings []string) {
 	_, verdicts := exits.CheckServices(c.Dir, since)
-	nodes, _ := nodelog.Nodes(c.Dir, c.File, faultlog.History{}, since) // checkExits names the missing ones
+	nodes, _ := nodelog.Nodes(c.Dir, c.Layout, faultlog.History{}, since) // checkExits names the missing ones
 	for _, node := range nodes {
 		verdicts = append(verdicts, exits.CheckRecovered(c.Dir, node, since))
 	}

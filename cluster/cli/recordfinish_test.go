@@ -98,7 +98,7 @@ func TestFinishOnlyWarnsOfRecoveredPanic(t *testing.T) {
 }
 
 func TestFinishCountsACrashedSupervisor(t *testing.T) {
-	c := &client.Client{Dir: layout.Dir(t.TempDir()), File: &layout.Cluster{}}
+	c := &client.Client{Dir: layout.Dir(t.TempDir()), Layout: &layout.Cluster{}}
 	kmstest.OK(t, os.WriteFile(c.Dir.SupervisorLog(), []byte("SIGABRT: abort\n"), 0o600))
 	verdicts, _ := checkExits(c, time.Time{})
 	if len(verdicts) != 1 || !strings.HasPrefix(verdicts[0].Violation, "the supervisor stopped by itself") {

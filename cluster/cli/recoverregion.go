@@ -12,7 +12,7 @@ import (
 func (a *app) recoverRegion() *cobra.Command {
 	var accept bool
 	var from operate.RecoverOptions
-	cmd := a.declare(traits{outlivesReaders: true}, &cobra.Command{
+	cmd := a.declare(traits{survivesClosedPipe: true}, &cobra.Command{
 		Use:   "recover-region REGION --accept-data-loss",
 		Short: "Rebuild a Region that has permanently lost its quorum",
 		Long: `Rebuilds a Region in place after it has permanently lost a majority of its nodes. The state

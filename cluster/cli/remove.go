@@ -13,7 +13,7 @@ import (
 
 func (a *app) removeNode() *cobra.Command {
 	var purge bool
-	cmd := a.declare(traits{outlivesReaders: true, wait: waitAtArgs(waitcause.Leader)}, &cobra.Command{
+	cmd := a.declare(traits{survivesClosedPipe: true, wait: waitAtArgs(waitcause.Leader)}, &cobra.Command{
 		Use:   "remove NODE",
 		Short: "Permanently remove a node from its Region",
 		Long: `Permanently removes a running or stopped node from its Region. A leader transfers leadership

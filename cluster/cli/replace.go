@@ -13,7 +13,7 @@ import (
 
 func (a *app) replace() *cobra.Command {
 	var force bool
-	cmd := a.declare(traits{outlivesReaders: true, wait: waitAtArgs(waitcause.Joined)}, &cobra.Command{
+	cmd := a.declare(traits{survivesClosedPipe: true, wait: waitAtArgs(waitcause.Joined)}, &cobra.Command{
 		Use:   "replace NODE",
 		Short: "Replace a node whose disk is lost or corrupt",
 		Long: `Replaces a node whose disk is lost or corrupt with an empty node that has the same name and

@@ -13,7 +13,7 @@ import (
 )
 
 func (a *app) reset() *cobra.Command {
-	cmd := a.declare(traits{overHTTP: true, wait: waitInCluster(waitcause.Response)}, &cobra.Command{
+	cmd := a.declare(traits{acceptsEndpoint: true, wait: waitInCluster(waitcause.Response)}, &cobra.Command{
 		Use:   "reset",
 		Short: "Delete all keys and faults of an in-memory server",
 		Long: `Returns a server that was started by ` + "`meridian serve`" + ` without --data to its initial state: it

@@ -32,7 +32,7 @@ at least three voting nodes.`, true)
 	}
 	cmd.Flags().BoolVar(&rolling, "rolling", false,
 		"restart one node at a time, waiting until all of the Region's nodes are ready after each")
-	return a.declare(traits{overHTTP: true, outlivesReaders: true, wait: restartWait}, cmd)
+	return a.declare(traits{acceptsEndpoint: true, survivesClosedPipe: true, wait: restartWait}, cmd)
 }
 
 func restartWait(cmd *cobra.Command, args []string) *waitcause.Wait {

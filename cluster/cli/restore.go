@@ -21,7 +21,7 @@ import (
 func (a *app) restore() *cobra.Command {
 	var o operate.RestoreOptions
 	var check bool
-	cmd := a.declare(traits{ownsDataDir: true, outlivesReaders: true}, &cobra.Command{
+	cmd := a.declare(traits{ownsDataDir: true, survivesClosedPipe: true}, &cobra.Command{
 		Use:   "restore FILE...",
 		Short: "Create a new cluster from backups",
 		Long: `Creates a new cluster in --data from one backup per Region, without starting it. All backups

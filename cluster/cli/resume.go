@@ -9,5 +9,5 @@ import (
 func (a *app) resume() *cobra.Command {
 	cmd := a.nodeCommand("resume", "Resume paused nodes",
 		"Resumes paused nodes. They apply any faults injected during the pause before the command returns.", false)
-	return a.declare(traits{overHTTP: true, wait: waitAtArgs(waitcause.Response)}, cmd)
+	return a.declare(traits{acceptsEndpoint: true, wait: waitAtArgs(waitcause.Response)}, cmd)
 }

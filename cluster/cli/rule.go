@@ -46,7 +46,7 @@ func (a *app) rule() *cobra.Command {
 			return a.show(r, ruleTable(r))
 		}),
 	}
-	cmd := a.declare(traits{readOnly: true, overHTTP: true}, &cobra.Command{
+	cmd := a.declare(traits{readOnly: true, acceptsEndpoint: true}, &cobra.Command{
 		Use:   "rule",
 		Short: "Inject faults into client requests",
 		Long: `Manages fault rules, which make the gateway fail, delay or drop the KMS requests that they

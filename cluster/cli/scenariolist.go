@@ -40,7 +40,7 @@ func (a *app) scenarioList() *cobra.Command {
 					unlisted = append(unlisted, s.Name)
 					continue
 				}
-				entries = append(entries, entry{s.Name, s.Title, s.Teaches, s.AWS})
+				entries = append(entries, entry{s.Name, s.Title, s.Teaches, s.AWSDocs})
 			}
 			text := view.Table(func(row func(string, ...any)) {
 				for _, e := range entries {

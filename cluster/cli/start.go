@@ -8,5 +8,5 @@ import (
 
 func (a *app) start() *cobra.Command {
 	cmd := a.nodeCommand("start", "Start stopped nodes", "Starts stopped nodes and waits until they respond.", false)
-	return a.declare(traits{overHTTP: true, wait: waitAtArgs(waitcause.Started)}, cmd)
+	return a.declare(traits{acceptsEndpoint: true, wait: waitAtArgs(waitcause.Started)}, cmd)
 }

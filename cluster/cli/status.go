@@ -19,7 +19,7 @@ import (
 
 func (a *app) status() *cobra.Command {
 	var watch bool
-	cmd := a.declare(traits{readOnly: true, overHTTP: true}, &cobra.Command{
+	cmd := a.declare(traits{readOnly: true, acceptsEndpoint: true}, &cobra.Command{
 		Use:   "status",
 		Short: "Show Regions, nodes and faults",
 		Long: `Shows the state of Regions and nodes, everything injected, pending replication and suggested

@@ -9,5 +9,5 @@ import (
 func (a *app) stop() *cobra.Command {
 	cmd := a.nodeCommand("stop", "Stop nodes gracefully",
 		"Stops nodes gracefully. A leader transfers leadership first.", true)
-	return a.declare(traits{overHTTP: true, wait: waitAtArgs(waitcause.Response)}, cmd)
+	return a.declare(traits{acceptsEndpoint: true, wait: waitAtArgs(waitcause.Response)}, cmd)
 }

@@ -44,7 +44,7 @@ func (a *app) expandCommands(text string) string {
 		namesTarget := strings.Contains(c, "--data ") || strings.Contains(c, "--endpoint ")
 		name, _, _ := strings.Cut(strings.Trim(strings.TrimPrefix(c, "`meridian "), "`"), " ")
 		rejectsData := name == "chaos" && !strings.Contains(c, "--running")
-		if namesTarget || rejectsData || (a.endpoint != "" && !a.traitsOf(name).overHTTP) {
+		if namesTarget || rejectsData || (a.endpoint != "" && !a.traitsOf(name).acceptsEndpoint) {
 			program = a.executable()
 		}
 		return "`" + program + strings.TrimPrefix(c, "`meridian")

@@ -12,7 +12,7 @@ import (
 )
 
 func (a *app) sync() *cobra.Command {
-	cmd := a.declare(traits{readOnly: true, overHTTP: true}, &cobra.Command{
+	cmd := a.declare(traits{readOnly: true, acceptsEndpoint: true}, &cobra.Command{
 		Use:   "sync",
 		Short: "Pause or resume replication of multi-Region keys",
 		Long: `Pauses or resumes replication of multi-Region keys, for one Region or for all. Paused Regions

@@ -14,7 +14,8 @@ import (
 )
 
 func (a *app) throttle() *cobra.Command {
-	return a.declare(traits{setting: true, overHTTP: true, wait: waitInCluster(waitcause.Response)}, &cobra.Command{
+	t := traits{setting: true, acceptsEndpoint: true, wait: waitInCluster(waitcause.Response)}
+	return a.declare(t, &cobra.Command{
 		Use:   "throttle [aws|off|FILE]",
 		Short: "Show or set the request quotas",
 		Long: `Sets the request quotas of a running cluster, as --throttle does at start. A request beyond its

@@ -9,11 +9,11 @@ import (
 // traits tells the code that all commands share how to treat one of them. The zero value is the safe default: the
 // command may change its server, and rejects --endpoint.
 type traits struct {
-	readOnly   bool // does not change the server that findTarget selects
-	setting    bool // is readOnly without arguments, because it then prints the setting
-	view       bool // shows or saves what it reads from one node of each Region, which may be stale
-	overHTTP   bool // accepts --endpoint; a top-level command decides for its subcommands
-	standalone bool // needs no existing cluster
+	readOnly        bool // does not change the server that findTarget selects
+	setting         bool // is readOnly without arguments, because it then prints the setting
+	view            bool // shows or saves what it reads from one node of each Region, which may be stale
+	acceptsEndpoint bool // accepts --endpoint; a top-level command decides for its subcommands
+	standalone      bool // needs no existing cluster
 
 	ownsDataDir bool // creates, runs or deletes the cluster in --data, and so never selects a parent directory's
 	runsCluster bool // runs the cluster in --data, whichever server the environment names
@@ -22,19 +22,19 @@ type traits struct {
 	// runs, it ignores them, because they may be left from another project.
 	configuresClients bool
 
-	// daemon marks a long-lived cluster process, and implies handlesSignal and outlivesReaders. Its panics are not
+	// daemon marks a long-lived cluster process, and implies handlesSignal and survivesClosedPipe. Its panics are not
 	// recovered, so that the stack trace reaches the log.
 	daemon bool
 	// handlesSignal means that a signal is the normal way to stop the command, or that it has to clean up or report
 	// afterwards. It is exempt from interruptGrace, and its output is kept.
 	handlesSignal bool
-	// outlivesReaders means that a closed pipe must not end the command, because it runs a server, or would leave
+	// survivesClosedPipe means that a closed pipe must not end the command, because it runs a server, or would leave
 	// processes, files, keys or half of a change behind. Ctrl-C closes the pipe of `meridian ... | tee log` just when
 	// the cleanup begins.
-	outlivesReaders bool
+	survivesClosedPipe bool
 
-	wait      waitFunc // nil selects the default of waitOf
-	unwatched bool     // does not run under a waitWatcher as a whole, but may call watchStep
+	wait          waitFunc // nil selects the default of waitOf
+	noWaitWatcher bool     // does not run under a waitWatcher as a whole, but may call watchStep
 
 	flagGroups []flagGroup // the headings in its help, if it has too many flags for one list
 }

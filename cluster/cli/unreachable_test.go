@@ -13,7 +13,7 @@ import (
 func TestUnreachableGatewayIsNotCalledStopped(t *testing.T) {
 	c := &client.Client{
 		Dir:     layout.Dir(t.TempDir()),
-		File:    &layout.Cluster{Host: "127.0.0.1", Port: 4566},
+		Layout:  &layout.Cluster{Host: "127.0.0.1", Port: 4566},
 		Network: memnet.New().Host(), // on which nothing listens
 	}
 	if _, err := controlClient(t.Context(), c); !errors.Is(err, errNoGateway) {

@@ -39,7 +39,7 @@ func (a *app) runUnseal(ctx context.Context, from *client.Client, args []string)
 	if _, err := a.findTarget(ctx); errors.Is(err, errAmbiguousTarget) {
 		return err
 	}
-	c := &operate.Cluster{Dir: from.Dir, File: from.File, Note: from.Note}
+	c := &operate.Cluster{Dir: from.Dir, File: from.Layout, Note: from.Note}
 	names := c.File.LocalNodes()
 	// On a machine that was added with `meridian join`, the cluster file is a copy that lists this machine's
 	// node as remote. So try all nodes: Unseal skips those that are not sealed here.

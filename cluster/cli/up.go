@@ -30,13 +30,13 @@ type upFlags struct {
 func (a *app) up() *cobra.Command {
 	var o upFlags
 	cmd := a.declare(traits{
-		standalone:      true,
-		ownsDataDir:     true,
-		runsCluster:     true,
-		handlesSignal:   true,
-		outlivesReaders: true,
-		unwatched:       true,
-		flagGroups:      clusterFlagGroups(),
+		standalone:         true,
+		ownsDataDir:        true,
+		runsCluster:        true,
+		handlesSignal:      true,
+		survivesClosedPipe: true,
+		noWaitWatcher:      true,
+		flagGroups:         clusterFlagGroups(),
 	}, &cobra.Command{
 		Use:   "up",
 		Short: "Start a cluster and wait until every Region is ready",

@@ -22,7 +22,7 @@ func (a *app) waitOf(cmd *cobra.Command, args []string) (w waitcause.Wait, ok bo
 			return *declared, true
 		}
 	}
-	return waitcause.Wait{Goal: waitcause.Query}, !t.unwatched && !a.runsUntilSignal(cmd)
+	return waitcause.Wait{Goal: waitcause.Query}, !t.noWaitWatcher && !a.runsUntilSignal(cmd)
 }
 
 // waitInCluster declares a wait for goal in the whole cluster.

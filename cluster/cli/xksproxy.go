@@ -30,7 +30,7 @@ func (a *app) xksProxy() *cobra.Command {
 	host := defaultXKSHost
 	listen := "127.0.0.1:0"
 	var quiet bool
-	cmd := a.declare(traits{handlesSignal: true, outlivesReaders: true}, &cobra.Command{
+	cmd := a.declare(traits{handlesSignal: true, survivesClosedPipe: true}, &cobra.Command{
 		Use:   "xks-proxy",
 		Short: "Run a simulated external key store (XKS) proxy",
 		Long: `Runs a simulated external key manager and its XKS proxy in the foreground until interrupted,

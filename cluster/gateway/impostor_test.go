@@ -28,7 +28,7 @@ func testAttackNodeImpostor(t *testing.T) {
 	c := nodetest.New(t, 2, "us-east-1")
 	c.Ready()
 	url := "http://" + startGateway(t, c)
-	admin := &client.Client{File: &c.File, Network: c.Network}
+	admin := &client.Client{Layout: &c.File, Network: c.Network}
 	client := kms.New(kms.Options{Region: "us-east-1", BaseEndpoint: &url, HTTPClient: c.HTTP, Credentials: c.Caller})
 	ready := func(want int) bool {
 		o, err := gateway.FetchOverview(t.Context(), admin)

@@ -53,7 +53,7 @@ func (g *Gateway) overview() Overview {
 
 // FetchOverview fetches the [Overview] from a cluster's gateway.
 func FetchOverview(ctx context.Context, c *client.Client) (o Overview, err error) {
-	err = client.ReadOverview(ctx, c.Network, "http://"+c.File.Addr(c.File.Port), &o)
+	err = client.ReadOverview(ctx, c.Network, "http://"+c.Layout.Addr(c.Layout.Port), &o)
 	return o, err
 }
 

@@ -27,7 +27,7 @@ func (g *Gateway) forwardStale(e *exchange, matches []rules.Hit) response {
 		})
 		if i >= 0 && g.rules.Fire(hit, &e.Request) {
 			e.staleRule = hit.Rule.ID
-			return g.forward(e, inject.Directive{Before: alternatives[i].Before})
+			return g.forward(e, inject.Directive{Before: alternatives[i].BeforeSeq})
 		}
 	}
 	return g.forwardLagged(e)

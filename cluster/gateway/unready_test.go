@@ -49,7 +49,7 @@ func TestUnreadyResponseIsRetried(t *testing.T) {
 			return fault.Rule{Kind: fault.Partition, A: node, B: "us-east-1"}
 		}
 		readyNodes := func() []string {
-			o, err := gateway.FetchOverview(ctx, &client.Client{File: &file, Network: c.Network})
+			o, err := gateway.FetchOverview(ctx, &client.Client{Layout: &file, Network: c.Network})
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -68,12 +68,12 @@ func Open(dir string, p process.Program, note func(string, ...any)) (*Cluster, e
 	if p.Network == nil {
 		p.Network = c.Network
 	}
-	return &Cluster{Dir: c.Dir, File: c.File, Program: p, Note: note}, nil
+	return &Cluster{Dir: c.Dir, File: c.Layout, Program: p, Note: note}, nil
 }
 
 // Client returns a query client that uses the currently loaded cluster.json.
 func (c *Cluster) Client() *client.Client {
-	return &client.Client{Dir: c.Dir, File: c.snapshot(), Note: c.Note, Network: c.Program.Network}
+	return &client.Client{Dir: c.Dir, Layout: c.snapshot(), Note: c.Note, Network: c.Program.Network}
 }
 
 // update performs a read-modify-write of cluster.json under the directory lock, so that changes by

@@ -18,7 +18,7 @@ func TestConcurrentUpdates(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	initial := c.Client().File
+	initial := c.Client().Layout
 
 	const updates = 8
 	var writers errgroup.Group
@@ -34,7 +34,7 @@ func TestConcurrentUpdates(t *testing.T) {
 	done := make(chan error, 1)
 	go func() { done <- writers.Wait() }()
 	for last := int64(0); len(done) == 0; runtime.Gosched() {
-		offset := c.Client().File.ClockOffsetSeconds
+		offset := c.Client().Layout.ClockOffsetSeconds
 		if offset < last {
 			t.Errorf("the snapshot went back from update %d to %d", last, offset)
 		}

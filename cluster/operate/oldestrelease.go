@@ -90,7 +90,7 @@ func CheckJoinedStart(ctx context.Context, c *client.Client, name string) error 
 		return nil
 	}
 	var peers []peer
-	for _, r := range c.File.Regions {
+	for _, r := range c.Layout.Regions {
 		for _, n := range r.Nodes {
 			if n.Name == name {
 				continue
@@ -104,7 +104,7 @@ func CheckJoinedStart(ctx context.Context, c *client.Client, name string) error 
 			}})
 		}
 	}
-	return checkPeers(c.File, peers)
+	return checkPeers(c.Layout, peers)
 }
 
 // A peer is a process that may be running.

@@ -150,7 +150,7 @@ func TestJoinedNodeChecksItsPeers(t *testing.T) {
 		{metrics.Identity{Node: "us-east-1/2", Version: "1.12.0"}, false},
 		{metrics.Identity{Node: "eu-west-1/1", Version: "1.9.0"}, false}, // of another cluster
 	} {
-		c.File.Regions[0].Nodes[1].KMS = serveMetrics(t, tt.peer)
+		c.Layout.Regions[0].Nodes[1].KMS = serveMetrics(t, tt.peer)
 		if err := CheckJoinedStart(t.Context(), c, "us-east-1/1"); (err != nil) != tt.rejected {
 			t.Errorf("beside %+v: got %v, want rejected: %t", tt.peer, err, tt.rejected)
 		}

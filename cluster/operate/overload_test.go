@@ -62,7 +62,7 @@ func concurrently(n int, f func(i int)) {
 // metric returns the value of a node's metric.
 func metric(t *testing.T, c *bubbletest.Cluster, node, name string) int {
 	t.Helper()
-	file := c.Client().File
+	file := c.Client().Layout
 	resp, err := c.HTTP.Get("http://" + file.Addr(file.Port) + "/_meridian/nodes/" + node + "/metrics")
 	must(t, err)
 	defer resp.Body.Close()
@@ -176,7 +176,7 @@ func TestWritersWaitForBusyRegion(t *testing.T) {
 		withOptions(t, operate.Options{Regions: []string{east}, Nodes: nodes}, func(t *testing.T, c *bubbletest.Cluster) {
 			us := c.KMS(east).Trying(1)
 			key := us.Make(false)
-			names := c.Client().File.Regions[0].Names()
+			names := c.Client().Layout.Regions[0].Names()
 			slowDown(c, "apply", 6*time.Second, names...) // delays each record by 3 s
 			start := time.Now()
 			const writers = 300
@@ -440,7 +440,7 @@ func TestReplicasSendEachOtherNothing(t *testing.T) {
 // TestAdminResponseOutlastsWriteTimeout reads a response from a node for longer than a KMS response may take.
 func TestAdminResponseOutlastsWriteTimeout(t *testing.T) {
 	withOptions(t, operate.Options{Regions: []string{east}, Nodes: 1}, func(t *testing.T, c *bubbletest.Cluster) {
-		leader, err := c.Client().Leader(t.Context(), &c.Client().File.Regions[0])
+		leader, err := c.Client().Leader(t.Context(), &c.Client().Layout.Regions[0])
 		must(t, err)
 		var late sync.WaitGroup
 		defer late.Wait()

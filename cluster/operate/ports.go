@@ -142,7 +142,7 @@ func howToStopServerAt(nw network.Network, addr string) string {
 	defer cancel()
 	host, port, _ := net.SplitHostPort(addr) // addresses were validated on load
 	number, _ := strconv.Atoi(port)
-	o, err := gateway.FetchOverview(ctx, &client.Client{Network: nw, File: &layout.Cluster{Host: host, Port: number}})
+	o, err := gateway.FetchOverview(ctx, &client.Client{Network: nw, Layout: &layout.Cluster{Host: host, Port: number}})
 	if err != nil || o.ClusterID == "" {
 		return ""
 	}

@@ -51,7 +51,7 @@ func CheckPurge(ctx context.Context, dir string) error {
 	if err != nil { // a damaged cluster must still be deleted, as must the directory of a joined node
 		return nil
 	}
-	c := &Cluster{Dir: opened.Dir, File: opened.File, Note: opened.Note}
+	c := &Cluster{Dir: opened.Dir, File: opened.Layout, Note: opened.Note}
 	c.Program.Network = opened.Network
 	if nodes := c.respondingMachines(ctx); nodes != "" {
 		return errkind.Conflict.Errorf("nothing was stopped or deleted, because nodes on other machines would keep "+

@@ -3,7 +3,7 @@
 // The environment variable MERIDIAN_TEST_SIZE, which `make test SIZE=...` sets, selects the tests:
 //
 //	quick        skips the tests that call [Slow]; the default of `make test`
-//	unset        runs every test but those that call [Long]
+//	unset        runs every test but those that call [OnRequest]
 //	long         runs those too
 //	500, 10m     is like long, and replaces each test's own [Budget] or [Duration]
 //
@@ -64,9 +64,9 @@ func Slow(t testing.TB) {
 	}
 }
 
-// Long marks a test that runs only on request. The make target that runs it, if there is one, is
+// OnRequest marks a test that runs only on request. The make target that runs it, if there is one, is
 // named in the message of the skip.
-func Long(t testing.TB, target string) {
+func OnRequest(t testing.TB, target string) {
 	t.Helper()
 	if IsLong(t) {
 		return

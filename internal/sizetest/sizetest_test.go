@@ -37,8 +37,8 @@ func outcome(t *testing.T, body func(testing.TB) any) string {
 
 func TestVariablesSelectTests(t *testing.T) {
 	slow := func(t testing.TB) any { Slow(t); return "ran" }
-	drill := func(t testing.TB) any { Long(t, "drills"); return "ran" }
-	benchmark := func(t testing.TB) any { Long(t, ""); return "ran" }
+	drill := func(t testing.TB) any { OnRequest(t, "drills"); return "ran" }
+	benchmark := func(t testing.TB) any { OnRequest(t, ""); return "ran" }
 	amounts := func(t testing.TB) any { return fmt.Sprint(Budget(t, 3), Duration(t, time.Second), Seed(t, 4)) }
 	missing := func(t testing.TB) any { return Needs(t, "no-such-program") }
 	const badSize = ": want quick, long, a positive number or a duration"

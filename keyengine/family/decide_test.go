@@ -14,20 +14,20 @@ func primaryIn(state State) *MemberState {
 	first := Version{Epoch: 1}
 	l := &MemberState{
 		State: state, Complete: state != Creating, Inc: first, Held: []MaterialID{material("m1")},
-		Shared: Record{
+		Record: Record{
 			Version: Version{Epoch: 1, Seq: 2}, Account: "111122223333", KeyID: "mrk-1", Primary: "A", Writer: "A", Multi: true, Origin: "AWS_KMS",
 			Members:   []Member{{Region: "A", Inc: first}, {Region: "B", Inc: Version{Epoch: 1, Seq: 1}}},
 			Materials: []Material{{ID: material("m1"), Number: 1}}, Current: material("m1"),
 		},
 	}
-	l.Statuses = []Status{{From: "B", Inc: Version{Epoch: 1, Seq: 1}, SV: 1, State: Enabled, Complete: true, Applied: l.Shared.Version, Held: l.Held}}
+	l.Statuses = []Status{{From: "B", Inc: Version{Epoch: 1, Seq: 1}, SV: 1, State: Enabled, Complete: true, Applied: l.Record.Version, Held: l.Held}}
 	return l
 }
 
 func updating() *MemberState {
 	l := primaryIn(Enabled)
 	l.Updating = true
-	l.Shared.Handoff, l.Shared.Attempt = &Handoff{To: "B", Attempt: 1}, 1
+	l.Record.Handoff, l.Record.Attempt = &Handoff{To: "B", Attempt: 1}, 1
 	return l
 }
 
@@ -99,8 +99,8 @@ func TestDecideDoesNotModifyState(t *testing.T) {
 		Replicate{To: "C"}, Replicate{To: "0"}, Rotate{Material: material("m2")}, FenceLost{Region: "B"}, received,
 	} {
 		l, same := primaryIn(Enabled), primaryIn(Enabled)
-		l.Shared.Materials = append(make([]Material, 0, 8), l.Shared.Materials...) // spare capacity exposes in-place appends
-		l.Shared.Members = append(make([]Member, 0, 8), l.Shared.Members...)
+		l.Record.Materials = append(make([]Material, 0, 8), l.Record.Materials...) // spare capacity exposes in-place appends
+		l.Record.Members = append(make([]Member, 0, 8), l.Record.Members...)
 		l.Statuses = append(make([]Status, 0, 8), l.Statuses...)
 		l.Held = append(make([]MaterialID, 0, 8), l.Held...)
 		events, err := Decide(Env{Region: "A", HandoffTimeout: 1}, l, c)
@@ -115,12 +115,12 @@ func TestDecideDoesNotModifyState(t *testing.T) {
 
 // spareCapacityIsZero reports whether the unused capacity of s's slices is still zeroed.
 func spareCapacityIsZero(s *MemberState) bool {
-	for _, m := range s.Shared.Materials[len(s.Shared.Materials):cap(s.Shared.Materials)] {
+	for _, m := range s.Record.Materials[len(s.Record.Materials):cap(s.Record.Materials)] {
 		if m != (Material{}) {
 			return false
 		}
 	}
-	for _, m := range s.Shared.Members[len(s.Shared.Members):cap(s.Shared.Members)] {
+	for _, m := range s.Record.Members[len(s.Record.Members):cap(s.Record.Members)] {
 		if m != (Member{}) {
 			return false
 		}
@@ -137,8 +137,8 @@ func spareCapacityIsZero(s *MemberState) bool {
 // rotation.
 func TestRotationMetadata(t *testing.T) {
 	l := primaryIn(Enabled)
-	l.Shared.Members = l.Shared.Members[:1]
-	l.Shared.Rotation = Rotation{Enabled: true, PeriodDays: 90, NextAt: 5}
+	l.Record.Members = l.Record.Members[:1]
+	l.Record.Rotation = Rotation{Enabled: true, PeriodDays: 90, NextAt: 5}
 	events, err := Decide(Env{Region: "A", Now: 1000}, l, Rotate{Material: material("m2"), Type: Automatic})
 	if err != nil {
 		t.Fatal(err)
@@ -147,19 +147,19 @@ func TestRotationMetadata(t *testing.T) {
 		Evolve("A", l, e)
 	}
 	want := []Material{{ID: material("m1"), Number: 1}, {ID: material("m2"), Number: 2, CreatedAt: 1000, Type: Automatic, RotatedAt: 1000}}
-	if diff := cmp.Diff(want, l.Shared.Materials); diff != "" {
+	if diff := cmp.Diff(want, l.Record.Materials); diff != "" {
 		t.Errorf("materials (-want +got):\n%s", diff)
 	}
-	if l.Shared.Current != material("m2") {
-		t.Errorf("current material = %v, want %v", l.Shared.Current, material("m2"))
+	if l.Record.Current != material("m2") {
+		t.Errorf("current material = %v, want %v", l.Record.Current, material("m2"))
 	}
-	if !l.Shared.Pending.IsZero() {
-		t.Errorf("material %v is pending, want none", l.Shared.Pending)
+	if !l.Record.Pending.IsZero() {
+		t.Errorf("material %v is pending, want none", l.Record.Pending)
 	}
-	if l.Shared.PendingAt != 0 {
-		t.Errorf("PendingAt = %v, want 0", l.Shared.PendingAt)
+	if l.Record.PendingAt != 0 {
+		t.Errorf("PendingAt = %v, want 0", l.Record.PendingAt)
 	}
-	if next := 1000 + 90*day; l.Shared.Rotation.NextAt != next {
-		t.Errorf("next rotation at %d, want %d", l.Shared.Rotation.NextAt, next)
+	if next := 1000 + 90*day; l.Record.Rotation.NextAt != next {
+		t.Errorf("next rotation at %d, want %d", l.Record.Rotation.NextAt, next)
 	}
 }

@@ -12,7 +12,7 @@ import "slices"
 // consents to, s.Refused is the one that it declined, and 0 means none.
 func Evolve(region string, s *MemberState, e Event) {
 	if r, ok := WrittenRecord(e); ok { // this Region, as primary, wrote the key record
-		s.Shared, s.Signature = r, nil
+		s.Record, s.Signature = r, nil
 		evolvePrimary(region, s, e)
 		return
 	}
@@ -58,7 +58,7 @@ func Evolve(region string, s *MemberState, e Event) {
 	case MaterialErased:
 		s.Held = without(s.Held, e.Materials)
 		if !e.Expired { // expired material keeps its import metadata
-			s.Imports = erasedImports(s.Imports, e.Materials, &s.Shared)
+			s.Imports = erasedImports(s.Imports, e.Materials, &s.Record)
 		}
 	case FamilySuspended: // recovering from log loss, until the Regions in Awaits respond
 		s.Suspended, s.Awaits = true, e.Awaits
@@ -158,7 +158,7 @@ func replaceRecord(region string, s *MemberState, r Record, signature []byte, ce
 	if r.Primary != region {
 		s.Statuses, s.HandoffAt = nil, 0
 	}
-	s.Shared, s.Signature = r, signature
+	s.Record, s.Signature = r, signature
 	s.Certificates = withCertificates(s.Certificates, certificates)
 }
 

@@ -17,7 +17,7 @@ func TestFrozenTargetDoesNotWriteKeyRecord(t *testing.T) {
 		},
 		OriginExternal: {ImportMaterial{Import: Import{ID: MaterialID{2}}, New: true}},
 	} {
-		frozen := &MemberState{State: Enabled, Updating: true, Complete: true, Shared: Record{
+		frozen := &MemberState{State: Enabled, Updating: true, Complete: true, Record: Record{
 			Multi:   true,
 			Origin:  origin,
 			Primary: "A",

@@ -24,14 +24,14 @@ var mutants = []struct {
 		{"rotation.go", "confirmed || d.allHold(r.Pending)", "confirmed || true"},
 	}},
 	{"NoVerCheck", "pairs", simulation, [][3]string{ // stale key records are accepted
-		{"receive.go", "if !d.local.Shared.Version.Less(r.Version) {", "if d.local.Shared.Version == r.Version {"},
+		{"receive.go", "if !d.local.Record.Version.Less(r.Version) {", "if d.local.Record.Version == r.Version {"},
 		{"receive.go", "	switch {\n	case r.Writer == self:", "	switch {\n	case !own.Less(r.Version):\n	case r.Writer == self:"},
 	}},
 	{"CreateBeforeMats", "pairs", simulation, [][3]string{ // a replica is enabled before its key material arrives
 		{"evolve.go", "resetMember(s, Creating)", "resetMember(s, Enabled)"},
 	}},
 	{"LateRelinquish", "pairs", simulation, [][3]string{ // the old primary keeps writing until its offer is acknowledged
-		{"decide.go", "s.Shared.Primary == region\n}", "(s.Shared.Primary == region || s.Updating && s.Shared.Writer == region && s.Shared.Version.Seq == 0)\n}"},
+		{"decide.go", "s.Record.Primary == region\n}", "(s.Record.Primary == region || s.Updating && s.Record.Writer == region && s.Record.Version.Seq == 0)\n}"},
 	}},
 	{"NoFreeze", "pairs", simulation, [][3]string{ // the primary role is offered without the target's consent
 		{"primary.go", "d.emit(HandoffBegun{Record: r, At: d.env.Now})", "d.emit(HandoffBegun{Record: r, At: d.env.Now})\n	d.relinquish()"},
@@ -49,7 +49,7 @@ var mutants = []struct {
 		{"member.go", "	d.expire()\n", "	d.expire()\n	if d.local.Ready > 0 && d.env.Now/d.env.HandoffTimeout%3 == 0 {\n		d.emit(Thawed{})\n	}\n"},
 	}},
 	{"NoSalvage", "", "TestOrphanKeepsLastCopy", [][3]string{ // an orphan erases its key material without waiting for salvage
-		{"receive.go", "listsAll(d.local.Shared.Materials, d.local.Held)", "true"},
+		{"receive.go", "listsAll(d.local.Record.Materials, d.local.Held)", "true"},
 	}},
 	{"NoReturn", "operator", simulation, [][3]string{ // a fenced member is deleted instead of rejoining
 		{"rejoin.go", " && !m.Fenced && !m.Inc.Less(d.local.Inc)", ""},
@@ -61,7 +61,7 @@ var mutants = []struct {
 		{"recovery.go", "allResponded := len(s.Awaits) == 0", "allResponded := true"},
 	}},
 	{"SameEpoch", "restore-from-backup", simulation, [][3]string{ // a restored primary resumes without a new generation
-		{"recovery.go", "r.Version = d.nextGeneration(d.local.Shared.Version)", ""},
+		{"recovery.go", "r.Version = d.nextGeneration(d.local.Record.Version)", ""},
 	}},
 	{"ReuseStatusVersions", "restore-from-backup", simulation, [][3]string{ // a restored member reuses status versions
 		{"recovery.go", "if d.env.Life <= 1 {", "if true {"},
@@ -82,7 +82,7 @@ var mutants = []struct {
 		{"primary.go", "ready := s.Ready == h.Attempt", "ready := s.Ready > 0"},
 	}},
 	{"NoIncCheck", "recreated-replica", "TestRotationIgnoresEarlierIncarnation", [][3]string{ // a status from an earlier incarnation unblocks rotation
-		{"primary.go", "s.Inc != m.Inc || !d.local.Shared.Reports(s, id)", "!d.local.Shared.Reports(s, id)"},
+		{"primary.go", "s.Inc != m.Inc || !d.local.Record.Reports(s, id)", "!d.local.Record.Reports(s, id)"},
 	}},
 	{"StaleResponse", "restore-from-backup", "TestResponseFromEarlierLifeIsIgnored", [][3]string{ // a response to an earlier recovery's query is accepted
 		{"recovery.go", "c.Life != d.env.Life || ", ""},
@@ -92,14 +92,14 @@ var mutants = []struct {
 		{"recovery.go", "lifeOf(d.env.Lives, p) {\n			return false", "lifeOf(d.env.Lives, p) {\n			return true"},
 	}},
 	{"EarlyRelease", "restore-without-backup", "TestOrphanWaitsForRecoveringPrimary", [][3]string{ // a restored orphan erases material that the primary also lost
-		{"receive.go", "if d.local.Suspended && !d.local.Shared.External() {", "if false {"},
+		{"receive.go", "if d.local.Suspended && !d.local.Record.External() {", "if false {"},
 		{"recovery.go", "if d.local.Orphan && d.primaryLostData(c) {", "if false {"},
 	}},
 	{"AnySender", "last-copy", "TestRecoveryBlocksReplicaToReplicaTransfer", [][3]string{ // key material is accepted from any member and any term
 		{"receive.go", "if r.Version.sameTerm(own.Version) && (", "if true || ("},
 	}},
 	{"OtherTerms", "missed-handoff", "TestResponseFromOtherTermIsIgnored", [][3]string{ // a response counts although its sender follows another primary
-		{"recovery.go", "if !d.local.Shared.Version.sameTerm(r.Version) {", "if false {"},
+		{"recovery.go", "if !d.local.Record.Version.sameTerm(r.Version) {", "if false {"},
 		{"recovery.go", " || Outdated(&d.local, c.From, c.Version)", ""},
 	}},
 }

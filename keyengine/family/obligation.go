@@ -27,21 +27,21 @@ type Obligation struct {
 // A replica's routine status reports are not included, because its state does not record which
 // report the primary has acknowledged. Package relay tracks that in memory; see [SendsStatusTo].
 func Obligations(region string, s *MemberState) []Obligation {
-	if s == nil || s.Shared.Version.IsZero() || s.Halted != "" {
+	if s == nil || s.Record.Version.IsZero() || s.Halted != "" {
 		return nil
 	}
 	if s.Suspended {
 		return recoveryQueries(s)
 	}
-	if s.Shared.Primary != region {
+	if s.Record.Primary != region {
 		return memberObligations(region, s)
 	}
 	if s.Orphan {
 		return nil
 	}
 	var out []Obligation
-	for i := range s.Shared.Members {
-		if m := &s.Shared.Members[i]; m.Region != region && needsRecord(s, m) {
+	for i := range s.Record.Members {
+		if m := &s.Record.Members[i]; m.Region != region && needsRecord(s, m) {
 			out = append(out, Obligation{To: m.Region, Kind: SendRecord})
 		}
 	}
@@ -62,14 +62,14 @@ func recoveryQueries(s *MemberState) []Obligation {
 // log loss: the materials in lacks that the local Region holds and its key record lists. It returns
 // nil for imported material, and if the record lists no primary or replica in requester.
 func RecoveryMaterials(requester string, s *MemberState, lacks []MaterialID) []MaterialID {
-	m := s.Shared.member(requester)
+	m := s.Record.member(requester)
 	keepsMaterial := s.Live() || s.Orphan
-	if s.Shared.External() || m == nil || m.Gone || !keepsMaterial {
+	if s.Record.External() || m == nil || m.Gone || !keepsMaterial {
 		return nil
 	}
 	var out []MaterialID
 	for _, id := range s.Held {
-		if lists(s.Shared.Materials, id) && has(lacks, id) {
+		if lists(s.Record.Materials, id) && has(lacks, id) {
 			out = append(out, id)
 		}
 	}
@@ -85,10 +85,10 @@ func needsRecord(state *MemberState, m *Member) bool {
 	if m.Gone {
 		return m.Fenced && (s == nil || s.State != Deleted)
 	}
-	if s == nil || s.Inc != m.Inc || s.Applied.Less(state.Shared.Version) {
+	if s == nil || s.Inc != m.Inc || s.Applied.Less(state.Record.Version) {
 		return true
 	}
-	return !state.Shared.External() && !holdsAll(s.Held, state.Shared.Materials)
+	return !state.Record.External() && !holdsAll(s.Held, state.Record.Materials)
 }
 
 // memberObligations returns the messages that a Region other than the primary must send. Any Region
@@ -96,14 +96,14 @@ func needsRecord(state *MemberState, m *Member) bool {
 // because the old primary may fail before delivering it.
 func memberObligations(region string, s *MemberState) []Obligation {
 	var out []Obligation
-	if s.Shared.Writer != s.Shared.Primary {
-		out = append(out, Obligation{To: s.Shared.Primary, Kind: SendRecord})
+	if s.Record.Writer != s.Record.Primary {
+		out = append(out, Obligation{To: s.Record.Primary, Kind: SendRecord})
 	}
 	// Report to the primary if it must add key material held here to the record (rule R11), or list
 	// this replica again (rule R16).
-	fenced := s.Live() && !s.Shared.Lists(region, s.Inc)
-	if !listsAll(s.Shared.Materials, s.Held) || fenced {
-		out = append(out, Obligation{To: s.Shared.Primary, Kind: SendStatus})
+	fenced := s.Live() && !s.Record.Lists(region, s.Inc)
+	if !listsAll(s.Record.Materials, s.Held) || fenced {
+		out = append(out, Obligation{To: s.Record.Primary, Kind: SendStatus})
 	}
 	return out
 }
@@ -113,7 +113,7 @@ func memberObligations(region string, s *MemberState) []Obligation {
 func StatusOf(region string, s *MemberState) Status {
 	return Status{
 		From: region, Inc: s.Inc, SV: s.SV, State: s.State, Complete: s.Complete,
-		Applied: s.Shared.Version, Held: s.Held, Ready: s.Ready, Refused: s.Refused, Reason: s.Reason,
+		Applied: s.Record.Version, Held: s.Held, Ready: s.Ready, Refused: s.Refused, Reason: s.Reason,
 	}
 }
 
@@ -121,10 +121,10 @@ func StatusOf(region string, s *MemberState) Status {
 // if region is the primary, or if the key is unknown, halted by an invariant violation, or waiting
 // for other Regions' responses after log loss.
 func SendsStatusTo(region string, s *MemberState) string {
-	if s == nil || s.Shared.Version.IsZero() || s.Shared.Primary == region || s.Halted != "" || len(s.Awaits) > 0 {
+	if s == nil || s.Record.Version.IsZero() || s.Record.Primary == region || s.Halted != "" || len(s.Awaits) > 0 {
 		return ""
 	}
-	return s.Shared.Primary
+	return s.Record.Primary
 }
 
 // MaterialsToSend returns the key material to attach to the pending message o. A key record carries
@@ -132,14 +132,14 @@ func SendsStatusTo(region string, s *MemberState) string {
 // material that the record does not list, so that the primary can add it. Imported material is
 // never sent.
 func MaterialsToSend(region string, state *MemberState, o Obligation) []MaterialID {
-	if state.Shared.External() {
+	if state.Record.External() {
 		return nil
 	}
 	if o.Kind == SendStatus {
 		return state.unlistedMaterials()
 	}
-	m := state.Shared.member(o.To)
-	if m == nil || m.Gone || state.Shared.Primary != region || !state.Live() {
+	m := state.Record.member(o.To)
+	if m == nil || m.Gone || state.Record.Primary != region || !state.Live() {
 		return nil
 	}
 	s := state.status(o.To)
@@ -147,7 +147,7 @@ func MaterialsToSend(region string, state *MemberState, o Obligation) []Material
 	var out []MaterialID
 	for _, id := range state.Held {
 		delivered := reported && has(s.Held, id)
-		if lists(state.Shared.Materials, id) && !delivered {
+		if lists(state.Record.Materials, id) && !delivered {
 			out = append(out, id)
 		}
 	}
@@ -158,7 +158,7 @@ func MaterialsToSend(region string, state *MemberState, o Obligation) []Material
 func (s *MemberState) unlistedMaterials() []MaterialID {
 	var out []MaterialID
 	for _, id := range s.Held {
-		if !lists(s.Shared.Materials, id) {
+		if !lists(s.Record.Materials, id) {
 			out = append(out, id)
 		}
 	}
@@ -170,7 +170,7 @@ func (s *MemberState) unlistedMaterials() []MaterialID {
 // Applied field of a received status report. It returns false if the key was halted by an invariant
 // violation.
 func SenderIsStale(s *MemberState, received Version) bool {
-	return s != nil && received.Less(s.Shared.Version) && s.Halted == ""
+	return s != nil && received.Less(s.Record.Version) && s.Halted == ""
 }
 
 // Completable reports whether FinishCreate would complete the replica without further key material.
@@ -179,15 +179,15 @@ func Completable(s *MemberState) bool {
 	if !s.Live() || s.Complete {
 		return false
 	}
-	return s.Shared.External() || (!s.Shared.Current.IsZero() && holdsAll(s.Held, s.Shared.Materials))
+	return s.Record.External() || (!s.Record.Current.IsZero() && holdsAll(s.Held, s.Record.Materials))
 }
 
 // MissingMaterials returns the key material that s's record lists but the local Region does not
 // hold.
 func MissingMaterials(s *MemberState) []MaterialID {
 	var out []MaterialID
-	for i := range s.Shared.Materials {
-		if id := s.Shared.Materials[i].ID; !has(s.Held, id) {
+	for i := range s.Record.Materials {
+		if id := s.Record.Materials[i].ID; !has(s.Held, id) {
 			out = append(out, id)
 		}
 	}

@@ -17,7 +17,7 @@ func (r *Record) Lists(region string, inc Version) bool {
 // it does, it uses the newest non-pending material in the record that it holds, or else an unlisted
 // one, which the primary will add to the record.
 func (s *MemberState) EncryptionMaterial() MaterialID {
-	r := &s.Shared
+	r := &s.Record
 	if r.External() || len(s.Held) == 0 || has(s.Held, r.Current) {
 		return r.Current
 	}
@@ -52,7 +52,7 @@ func (d *decision) rejoins(r *Record) (inc Version, rejoins bool) {
 	if m := r.member(self); m != nil && inc.Less(m.Inc) { // replicated to again while it was fenced
 		return m.Inc, true
 	}
-	delisted := d.local.Shared.Lists(self, inc) && !r.Lists(self, inc)
+	delisted := d.local.Record.Lists(self, inc) && !r.Lists(self, inc)
 	deposed := d.isPrimary() && r.Primary != self
 	return inc, delisted || deposed
 }
@@ -61,23 +61,23 @@ func (d *decision) rejoins(r *Record) (inc Version, rejoins bool) {
 // under which the local key continues to exist.
 func (d *decision) acceptRecord(c *ReceiveRecord) {
 	r := &c.Record
-	wasUsable := holdsPermanent(d.local.Held, &d.local.Shared)
+	wasUsable := holdsPermanent(d.local.Held, &d.local.Record)
 	if inc, rejoins := d.rejoins(r); rejoins {
 		e := Returned{Record: *r, Signature: c.Signature, Certificates: d.newCertificates(c), Inc: inc}
-		if d.local.Shared.Writer == d.env.Region {
-			e.Overruled = d.local.Shared.Version
+		if d.local.Record.Writer == d.env.Region {
+			e.Overruled = d.local.Record.Version
 		}
 		d.emit(e)
 	} else {
 		d.emitAccepted(c)
 	}
 	d.importMaterials(d.admissibleMaterials(c.From, r, c.Materials))
-	if d.local.Shared.External() {
+	if d.local.Record.External() {
 		d.reconcileImports(wasUsable)
 	}
 	// A demoted primary no longer waits for the replicas to be deleted, so its own deletion waiting
 	// period starts now.
-	if d.local.State == PendingReplicaDeletion && d.local.Shared.Primary != d.env.Region {
+	if d.local.State == PendingReplicaDeletion && d.local.Record.Primary != d.env.Region {
 		d.emit(DeletionScheduled{At: d.env.Now + int64(d.local.WindowDays)*day, WindowDays: d.local.WindowDays})
 	}
 }
@@ -86,7 +86,7 @@ func (d *decision) acceptRecord(c *ReceiveRecord) {
 // Regions while this Region was considered lost (fenced). No client deleted the local key, and it
 // may be the only one that can decrypt some data.
 func (d *decision) reviveFamily() {
-	if d.local.Shared.Ended && d.local.Live() {
+	if d.local.Record.Ended && d.local.Live() {
 		d.promote()
 	}
 }
@@ -96,11 +96,11 @@ func (d *decision) reviveFamily() {
 // replica must still exist and must have applied the current key record, which shows that it knows
 // it was excluded.
 func ShouldReadmit(state *MemberState, s *Status) bool {
-	m := state.Shared.member(s.From)
+	m := state.Record.member(s.From)
 	if s.Applied.Less(s.Inc) { // invalid: the incarnation is newer than the sender's own record
 		return false
 	}
-	return s.State != Deleted && s.Applied == state.Shared.Version && (m == nil || m.Gone || m.Inc.Less(s.Inc))
+	return s.State != Deleted && s.Applied == state.Record.Version && (m == nil || m.Gone || m.Inc.Less(s.Inc))
 }
 
 // readmit lists a replica in the key record again after an operator had declared it lost (fenced).

@@ -244,7 +244,7 @@ func (f *fixture) send(from, to, kind string, options []string) {
 	x := message{from: from, to: to, life: f.life(from)}
 	switch kind {
 	case "record":
-		c := ReceiveRecord{From: from, Record: l.Shared, Certificates: l.Certificates}
+		c := ReceiveRecord{From: from, Record: l.Record, Certificates: l.Certificates}
 		if !slices.Contains(options, "bare") {
 			c.Materials = MaterialsToSend(from, l, Obligation{To: to, Kind: SendRecord})
 		}
@@ -289,13 +289,13 @@ func (f *fixture) deliver(m message) {
 		version = c.Status.Applied
 	}
 	if l := f.local(m.to); SenderIsStale(l, version) {
-		f.printf("responds with newer record %v", l.Shared.Version)
+		f.printf("responds with newer record %v", l.Record.Version)
 	}
 }
 
 func (f *fixture) show(name string) string {
 	l := f.local(name)
-	if l.Shared.Version.IsZero() {
+	if l.Record.Version.IsZero() {
 		return name + ": no key"
 	}
 	role := "replica"
@@ -312,9 +312,9 @@ func (f *fixture) show(name string) string {
 			b.WriteString(flag.text)
 		}
 	}
-	fmt.Fprintf(&b, ", record %v of %s, primary %s", l.Shared.Version, l.Shared.Writer, l.Shared.Primary)
-	if !l.Shared.Current.IsZero() {
-		b.WriteString(", uses" + shortIDs([]MaterialID{l.Shared.Current}))
+	fmt.Fprintf(&b, ", record %v of %s, primary %s", l.Record.Version, l.Record.Writer, l.Record.Primary)
+	if !l.Record.Current.IsZero() {
+		b.WriteString(", uses" + shortIDs([]MaterialID{l.Record.Current}))
 	}
 	fmt.Fprintf(&b, ", holds%s", shortIDs(l.Held))
 	if len(l.Awaits) > 0 {

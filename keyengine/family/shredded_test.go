@@ -47,7 +47,7 @@ func (s *shreddedFixture) query(from, to string, delivers bool) {
 	if !slices.Contains(requester.Awaits, to) {
 		return
 	}
-	response := Hear{From: to, Life: s.life(from), Lives: s.env(to).Lives, Version: peer.Shared.Version}
+	response := Hear{From: to, Life: s.life(from), Lives: s.env(to).Lives, Version: peer.Record.Version}
 	response.Missing = MissingMaterials(peer)
 	var carried []MaterialID
 	if has(peer.Held, m2) && !s.stores[from] {
@@ -61,7 +61,7 @@ func (s *shreddedFixture) query(from, to string, delivers bool) {
 			response.Undelivered = response.Held
 		}
 	}
-	s.apply(from, ReceiveRecord{From: to, Record: peer.Shared, Certificates: peer.Certificates, Materials: carried})
+	s.apply(from, ReceiveRecord{From: to, Record: peer.Record, Certificates: peer.Certificates, Materials: carried})
 	s.apply(from, response)
 	if len(carried) > 0 && has(requester.Held, m2) {
 		s.stores[from] = true

@@ -7,7 +7,7 @@ import (
 )
 
 func TestValidateRecord(t *testing.T) {
-	if r := primaryIn(Enabled).Shared; r.Validate() != nil {
+	if r := primaryIn(Enabled).Record; r.Validate() != nil {
 		t.Fatalf("valid record was rejected: %v", r.Validate())
 	}
 	for name, corrupt := range map[string]func(r *Record){
@@ -36,7 +36,7 @@ func TestValidateRecord(t *testing.T) {
 		"unlisted current":          func(r *Record) { r.Current = material("m2") },
 		"unlisted pending":          func(r *Record) { r.Pending = material("m2") },
 	} {
-		r := primaryIn(Enabled).Shared
+		r := primaryIn(Enabled).Record
 		corrupt(&r)
 		if r.Validate() == nil {
 			t.Errorf("%s: Validate returned nil", name)
@@ -71,8 +71,8 @@ func TestValidateStatus(t *testing.T) {
 // FuzzReceive delivers arbitrary valid records and statuses to members in various states. Decide
 // must not fail, and the resulting key record must be valid.
 func FuzzReceive(f *testing.F) {
-	f.Add(canonical.Marshal(primaryIn(Enabled).Shared), canonical.Marshal(StatusOf("B", primaryIn(Enabled))), byte(0))
-	f.Add(canonical.Marshal(updating().Shared), canonical.Marshal(StatusOf("B", primaryIn(Deleted))), byte(3))
+	f.Add(canonical.Marshal(primaryIn(Enabled).Record), canonical.Marshal(StatusOf("B", primaryIn(Enabled))), byte(0))
+	f.Add(canonical.Marshal(updating().Record), canonical.Marshal(StatusOf("B", primaryIn(Deleted))), byte(3))
 	for _, corrupt := range []func(*Status){
 		func(s *Status) { s.Inc.Epoch = 22 }, // incarnation newer than the sender's record
 		func(s *Status) { // more materials than a record may list
@@ -115,7 +115,7 @@ func FuzzReceive(f *testing.F) {
 				}
 			}
 			Obligations(region, l)
-			if err := l.Shared.Validate(); err != nil && !l.Shared.Version.IsZero() {
+			if err := l.Record.Validate(); err != nil && !l.Record.Version.IsZero() {
 				t.Fatalf("%T leaves an invalid record: %v", c, err)
 			}
 		}

@@ -122,11 +122,11 @@ func DecodeRemoteCaller(b []byte) (*RemoteCaller, error) {
 	return rc, nil
 }
 
-// RemoteCaller resolves a caller from another Region and attaches its policies from the local identity
+// ResolveCaller resolves a caller from another Region and attaches its policies from the local identity
 // file. It does not check session expiry, because the session was valid when the original request was
 // made. It returns errUnknownCaller if the file has no such principal, and errRemoteCaller if the
 // session's attributes are invalid.
-func (d *Directory) RemoteCaller(partition string, rc *RemoteCaller) (*Caller, error) {
+func (d *Directory) ResolveCaller(partition string, rc *RemoteCaller) (*Caller, error) {
 	// A federated user is not in the file. It derives from its Issuer, the user who requested its token.
 	known, ok := d.Principal(partition, cmp.Or(rc.Issuer, rc.ARN))
 	if ok && rc.Issuer != "" {

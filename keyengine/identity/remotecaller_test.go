@@ -51,7 +51,7 @@ func TestRemoteCallerRoundTrip(t *testing.T) {
 		if err != nil {
 			t.Fatalf("%s: %v", name, err)
 		}
-		got, err := peer.RemoteCaller("aws", read)
+		got, err := peer.ResolveCaller("aws", read)
 		if err != nil {
 			t.Errorf("%s: %v", name, err)
 			continue
@@ -68,18 +68,18 @@ func TestRemoteCallerRoundTrip(t *testing.T) {
 		if got.SessionName != c.SessionName {
 			t.Errorf("%s: SessionName = %q, want %q", name, got.SessionName, c.SessionName)
 		}
-		named := read.AuditCaller().Attrs
-		if named.Kind != c.Attrs.Kind {
-			t.Errorf("%s: audited Kind = %v, want %v", name, named.Kind, c.Attrs.Kind)
+		audited := read.AuditCaller().Attrs
+		if audited.Kind != c.Attrs.Kind {
+			t.Errorf("%s: audited Kind = %v, want %v", name, audited.Kind, c.Attrs.Kind)
 		}
-		if named.UserName != c.Attrs.UserName {
-			t.Errorf("%s: audited UserName = %q, want %q", name, named.UserName, c.Attrs.UserName)
+		if audited.UserName != c.Attrs.UserName {
+			t.Errorf("%s: audited UserName = %q, want %q", name, audited.UserName, c.Attrs.UserName)
 		}
-		if named.Role != c.Attrs.Role {
-			t.Errorf("%s: audited Role = %q, want %q", name, named.Role, c.Attrs.Role)
+		if audited.Role != c.Attrs.Role {
+			t.Errorf("%s: audited Role = %q, want %q", name, audited.Role, c.Attrs.Role)
 		}
-		if named.Account != c.Attrs.Account {
-			t.Errorf("%s: audited Account = %q, want %q", name, named.Account, c.Attrs.Account)
+		if audited.Account != c.Attrs.Account {
+			t.Errorf("%s: audited Account = %q, want %q", name, audited.Account, c.Attrs.Account)
 		}
 		if !reflect.DeepEqual(got.Policies, c.Policies) {
 			t.Errorf("%s: policies differ in the peer Region", name)
@@ -103,16 +103,16 @@ func TestRemoteCallerValidation(t *testing.T) {
 		"no ARN, and no service's": {ARN: "x"},
 		"a role and no session":    {ARN: auditor, UserID: known.Attrs.UserID},
 	} {
-		if c, err := d.RemoteCaller("aws", &remoteCaller); !errors.Is(err, errUnknownCaller) {
+		if c, err := d.ResolveCaller("aws", &remoteCaller); !errors.Is(err, errUnknownCaller) {
 			t.Errorf("%s: RemoteCaller = %+v, %v; want ErrUnknownCaller", name, c, err)
 		}
 	}
 	broken := RemoteCaller{ARN: session, Account: "111122223333", UserID: known.Attrs.UserID, Policy: "{"}
-	if _, err := d.RemoteCaller("aws", &broken); !errors.Is(err, errRemoteCaller) {
+	if _, err := d.ResolveCaller("aws", &broken); !errors.Is(err, errRemoteCaller) {
 		t.Errorf("an invalid session policy: %v", err)
 	}
 	removed := RemoteCaller{ARN: session, Account: "111122223333", UserID: known.Attrs.UserID, PolicyNames: []string{"arn:aws:iam::111122223333:policy/gone"}}
-	c, err := d.RemoteCaller("aws", &removed)
+	c, err := d.ResolveCaller("aws", &removed)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -192,7 +192,7 @@ func FuzzDecodeRemoteCaller(f *testing.F) {
 		if err != nil {
 			return
 		}
-		if c, err := d.RemoteCaller("aws", read); err == nil && (c.Attrs.ARN != read.ARN || c.Attrs.UserID != read.UserID) {
+		if c, err := d.ResolveCaller("aws", read); err == nil && (c.Attrs.ARN != read.ARN || c.Attrs.UserID != read.UserID) {
 			t.Errorf("%s arrives as %s", read.ARN, c.Attrs.ARN)
 		}
 	})

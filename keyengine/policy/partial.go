@@ -28,9 +28,9 @@ func EvaluatePartial(r *Request, p *Policies, unknown func(key string) bool) (d 
 
 // A Case is one combination of results for the conditions that test unknown facts about the caller.
 type Case struct {
-	Favorable map[string]bool `json:"favorable,omitempty"` // by condition ID; any other can go either way
-	MayAllow  bool            `json:"mayAllow,omitempty"`
-	MayDeny   bool            `json:"mayDeny,omitempty"`
+	FavorsAllow map[string]bool `json:"favorable,omitempty"` // by condition ID; any other can go either way
+	MayAllow    bool            `json:"mayAllow,omitempty"`
+	MayDeny     bool            `json:"mayDeny,omitempty"`
 }
 
 // maxCases limits the work of [Cases]. Beyond it, a case stays undecided.
@@ -40,21 +40,21 @@ const maxCases = 64
 // only on the keys for which ofCaller is true. Those are the same in every Region, so an identical condition has
 // the same ID and the same result there, and the cases of two Regions can be compared.
 func Cases(r *Request, p *Policies, unknown, ofCaller func(key string) bool) []Case {
-	cases := []Case{{Favorable: map[string]bool{}}}
+	cases := []Case{{FavorsAllow: map[string]bool{}}}
 	for i := 0; i < len(cases); {
 		c := &cases[i]
 		best, worst := newEvaluation(r, p), newEvaluation(r, p)
-		best.guess = &guess{unknown: unknown, ofCaller: ofCaller, assumed: c.Favorable, favorable: true}
-		worst.guess = &guess{unknown: unknown, ofCaller: ofCaller, assumed: c.Favorable}
+		best.guess = &guess{unknown: unknown, ofCaller: ofCaller, assumed: c.FavorsAllow, favorable: true}
+		worst.guess = &guess{unknown: unknown, ofCaller: ofCaller, assumed: c.FavorsAllow}
 		c.MayAllow, c.MayDeny = best.decide().Allowed, !worst.decide().Allowed
 		open := worst.guess.open
 		if !c.MayAllow || !c.MayDeny || open == "" || len(cases) == maxCases {
 			i++
 			continue
 		}
-		other := maps.Clone(c.Favorable)
-		c.Favorable[open], other[open] = true, false
-		cases = append(cases, Case{Favorable: other})
+		other := maps.Clone(c.FavorsAllow)
+		c.FavorsAllow[open], other[open] = true, false
+		cases = append(cases, Case{FavorsAllow: other})
 	}
 	return cases
 }

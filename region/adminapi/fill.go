@@ -12,8 +12,8 @@ import (
 // Fill populates s from the key engine's inspection of a key.
 func (s *KeyState) Fill(i *keyengine.Inspection) {
 	// Up to release 17b5f415, a rebuilt Region could suspend a key without storing its key record.
-	s.Known = !i.Local.Shared.Version.IsZero()
-	s.Shared, s.Own = sharedState(&i.Local.Shared), ownState(s.Region, i)
+	s.Known = !i.Local.Record.Version.IsZero()
+	s.Shared, s.Own = sharedState(&i.Local.Record), ownState(s.Region, i)
 }
 
 // sharedState converts a key record, the state that a key's primary replicates to all of its Regions,
@@ -145,9 +145,9 @@ func roleOf(region string, s *family.MemberState) string {
 	switch {
 	case s.Orphan:
 		return "ORPHAN"
-	case !s.Shared.Multi:
+	case !s.Record.Multi:
 		return "SINGLE"
-	case s.Shared.Primary == region:
+	case s.Record.Primary == region:
 		return "PRIMARY"
 	}
 	return "REPLICA"

@@ -83,7 +83,7 @@ func (a *abortedHandoffs) recent() map[keyengine.Ref]abort {
 // Region, and UpdatePrimaryRegion can be repeated. A target that declined because of its key state still counts,
 // because the reason tells the user what to change first.
 func (a abort) repeatable(key *family.MemberState) bool {
-	superseded := key.Shared.Version.Epoch != a.epoch || key.Shared.Attempt != a.attempt
+	superseded := key.Record.Version.Epoch != a.epoch || key.Record.Attempt != a.attempt
 	if superseded || key.Allows("UpdatePrimaryRegion") != nil {
 		return false
 	}
@@ -92,8 +92,8 @@ func (a abort) repeatable(key *family.MemberState) bool {
 			return false
 		}
 	}
-	return slices.ContainsFunc(key.Shared.Members, func(m family.Member) bool {
-		isReplica := !m.Gone && m.Region != key.Shared.Primary
+	return slices.ContainsFunc(key.Record.Members, func(m family.Member) bool {
+		isReplica := !m.Gone && m.Region != key.Record.Primary
 		return isReplica && (a.target == "" || m.Region == a.target)
 	})
 }

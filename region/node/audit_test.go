@@ -152,7 +152,7 @@ func TestAuditEdgeCases(t *testing.T) {
 					t.Errorf("%s records a secret", e.Name)
 				}
 			}
-			if e.Identity.ARN != "arn:aws:iam::111122223333:user/admin" || e.RequestID == "" || e.Source != "127.0.0.1" {
+			if e.Identity.ARN != "arn:aws:iam::111122223333:user/admin" || e.RequestID == "" || e.SourceIP != "127.0.0.1" {
 				t.Errorf("%s is recorded as %s", e.Name, record.Line)
 			}
 			if e.Name == "GetSessionToken" && !strings.Contains(record.Line, *session.AccessKeyId) {

@@ -59,7 +59,7 @@ func (a *adminAPI) keySettings(q adminapi.SettingsQuery) (s adminapi.KeySettings
 	for _, tag := range key.Key.Tags {
 		s.Tags[tag.Key] = tag.Value
 	}
-	if rotation := key.Local.Shared.Rotation; rotation.Enabled {
+	if rotation := key.Local.Record.Rotation; rotation.Enabled {
 		s.RotationDays = int32(rotation.PeriodDays)
 	}
 

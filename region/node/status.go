@@ -85,7 +85,8 @@ func (n *Node) notReadyReason() string {
 	clocks := n.region.ClockHealth()
 	switch {
 	case clocks.Outvoted:
-		return "has a system clock that is over five minutes wrong, and rejects valid signatures: " + clocks.Disputed
+		return "has a system clock that is over five minutes wrong, and rejects valid signatures: " +
+			clocks.ClockConflict
 	case n.joining.Load():
 		return "has not finished joining its Region"
 	case !n.region.Ready():

@@ -109,7 +109,7 @@ func keysNewestFirst(ctx context.Context, view *keyengine.View) []keyengine.Ref 
 			continue
 		}
 		refs = append(refs, ref)
-		if materials := local.Shared.Materials; len(materials) > 0 { // all Regions agree on this date
+		if materials := local.Record.Materials; len(materials) > 0 { // all Regions agree on this date
 			created[ref] = materials[0].CreatedAt
 		} else if info, _ := view.Inspect(ref); info.Key != nil {
 			created[ref] = info.Key.CreatedAt
@@ -190,7 +190,7 @@ func storedGrant(grant kmsapi.GrantListEntry) storedkey.Grant {
 
 func storedDetails(local *family.MemberState, nowMillis int64) storedkey.Details {
 	seconds := func(millis int64) int64 { return time.UnixMilli(millis).Unix() }
-	record := &local.Shared
+	record := &local.Record
 	d := storedkey.Details{
 		Time:     seconds(nowMillis),
 		Version:  record.Version.String(),
@@ -219,7 +219,7 @@ func storedDetails(local *family.MemberState, nowMillis int64) storedkey.Details
 
 // isChanging reports whether work that has begun will change the key without a further request.
 func isChanging(local *family.MemberState) bool {
-	record := &local.Shared
+	record := &local.Record
 	rotating := record.RotatingOnDemand() || (!record.External() && !record.Pending.IsZero())
 	handingOff := local.Updating || record.Handoff != nil || record.Writer != record.Primary
 	recovering := local.Suspended || local.Halted != ""

@@ -126,7 +126,7 @@ func TestRestartWithOneNodeDown(t *testing.T) {
 		if err == nil || !strings.Contains(err.Error(), second+" shows") {
 			t.Errorf("without a kept time, CreateKey returned %v, want an error that names the clocks", err)
 		}
-		if got := c.Nodes[c.Leader("us-east-1")].Status().Clocks.Undecided; !strings.Contains(got, second+" shows") {
+		if got := c.Nodes[c.Leader("us-east-1")].Status().Clocks.TimeConflict; !strings.Contains(got, second+" shows") {
 			t.Errorf("the leader's status has %q, want the clocks", got)
 		}
 		c.Start(third)
@@ -181,7 +181,7 @@ func TestDistantNodeOutvotesSystemClock(t *testing.T) {
 		if c.Nodes[wrong].Status().Ready {
 			t.Error("the node with the wrong clock is ready")
 		}
-		if got := c.Nodes[near].Status().Clocks.Disputed; got != "" {
+		if got := c.Nodes[near].Status().Clocks.ClockConflict; got != "" {
 			t.Errorf("a right clock is disputed: %s", got)
 		}
 		must(c.Client(near).CreateKey(t.Context(), nil, noRetry))(t)

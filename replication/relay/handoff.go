@@ -18,7 +18,7 @@ import (
 // whose target cannot respond, as during its recovery.
 func (r *Relay) HandoffProgress(ref keyengine.Ref) int64 {
 	local := r.state.Family(ref)
-	h := local.Shared.Handoff
+	h := local.Record.Handoff
 	if h == nil {
 		return 0
 	}

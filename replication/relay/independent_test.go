@@ -25,8 +25,8 @@ func TestIsIndependent(t *testing.T) {
 		"no Region in common":          {record("HMAC_256", replica("east"), replica("south")), true, true},
 	} {
 		for state, want := range map[family.State]bool{family.Enabled: tc.wantLive, family.Deleted: tc.wantDeleted} {
-			local := &family.MemberState{State: state, Shared: record("HMAC_256", original("west"))}
-			local.Shared.Version = first
+			local := &family.MemberState{State: state, Record: record("HMAC_256", original("west"))}
+			local.Record.Version = first
 			if got := isIndependent(local, &tc.record); got != want {
 				t.Errorf("%s, %v: got %t, want %t", name, state, got, want)
 			}

@@ -154,7 +154,7 @@ func TestOtherTrafficDoesNotExtendHandoff(t *testing.T) {
 			east.now = 5
 			c.decide(west, other, family.UpdatePrimary{To: "east"})
 			c.run(2 * time.Second)
-			if east.families[moving].Shared.Handoff == nil || east.families[other].Shared.Primary != "east" {
+			if east.families[moving].Record.Handoff == nil || east.families[other].Record.Primary != "east" {
 				t.Fatal("want one handoff stuck, and the other finished")
 			}
 			if got := east.relay.HandoffProgress(moving); got != 0 {
@@ -242,7 +242,7 @@ func TestLargeBacklogIsSentOnce(t *testing.T) {
 						t.Fatalf("key %s was sent again", m.Ref.KeyID)
 					}
 					sent[m.Ref] = true
-					ack := &Response{From: m.To, To: m.From, Life: 1, ID: m.ID, Version: state.Shared.Version}
+					ack := &Response{From: m.To, To: m.From, Life: 1, ID: m.ID, Version: state.Record.Version}
 					events = append(events, ack)
 				}
 			}

@@ -35,7 +35,7 @@ type container struct {
 // imageName returns the image that the variable names, or skips the test.
 func imageName(t *testing.T, variable string) string {
 	t.Helper()
-	sizetest.Long(t, "container")
+	sizetest.OnRequest(t, "container")
 	return os.Getenv(variable)
 }
 

@@ -22,11 +22,11 @@ const (
 
 // A Coverage lists the forms of outage and the calls for which the command has survived the loss of a Region.
 type Coverage struct {
-	Region   string   `json:"region"`
-	Tried    []string `json:"tried"` // forms of outage
-	NotTried []string `json:"notTried"`
-	Met      []Use    `json:"met"` // by each form that was tried
-	NotMet   []Use    `json:"notMet"`
+	Region     string   `json:"region"`
+	Tried      []string `json:"tried"` // forms of outage
+	NotTried   []string `json:"notTried"`
+	Faulted    []Use    `json:"met"` // by each form that was tried
+	NotFaulted []Use    `json:"notMet"`
 
 	ErrorCode string `json:"errorCode,omitempty"` // sent by the form "errors", if that was tried
 }
@@ -222,7 +222,7 @@ func (l *outageLog) coverage() (list []Coverage) {
 }
 
 func (l *outageLog) coverageOf(region string, forms []*outageForm) Coverage {
-	c := Coverage{Region: region, Met: []Use{}, NotMet: []Use{}}
+	c := Coverage{Region: region, Faulted: []Use{}, NotFaulted: []Use{}}
 	for _, f := range forms {
 		c.Tried = append(c.Tried, formName(f.Fault))
 	}
@@ -262,13 +262,13 @@ func (l *outageLog) coverageOf(region string, forms []*outageForm) Coverage {
 	}
 	for _, u := range uses {
 		if missed[u] {
-			c.NotMet = append(c.NotMet, u)
+			c.NotFaulted = append(c.NotFaulted, u)
 			continue
 		}
 		met := u
 		met.Untested = untested[u]
 		met.Unserved = slices.ContainsFunc(forms, func(f *outageForm) bool { return f.unserved[u] })
-		c.Met = append(c.Met, met)
+		c.Faulted = append(c.Faulted, met)
 	}
 	return c
 }
@@ -288,9 +288,9 @@ func formName(f Fault) string {
 }
 
 func (c Coverage) fields() []field {
-	fields := []field{{Label: "Met by", Lines: useLines(c.Met)}}
-	if len(c.NotMet) > 0 {
-		fields = append(fields, field{Label: "Not met", Lines: useLines(c.NotMet)})
+	fields := []field{{Label: "Met by", Lines: useLines(c.Faulted)}}
+	if len(c.NotFaulted) > 0 {
+		fields = append(fields, field{Label: "Not met", Lines: useLines(c.NotFaulted)})
 	}
 	tried := slices.Clone(c.Tried)
 	if i := slices.Index(tried, errorsForm); i >= 0 {

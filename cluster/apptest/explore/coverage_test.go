@@ -24,14 +24,14 @@ func (p pair) callSTS() {
 	}
 	federation := &sts.GetFederationTokenInput{Name: new("ann")}
 	post("MERIDIAN_EXPLORE_URL", "/setup/begin?account=000000000000", "")
-	got(in(east).GetFederationToken(p.ctx, federation))
+	mustGet(in(east).GetFederationToken(p.ctx, federation))
 	post("MERIDIAN_EXPLORE_URL", "/setup/end?account=000000000000", "")
 
-	got(in(west).GetFederationToken(p.ctx, federation))
+	mustGet(in(west).GetFederationToken(p.ctx, federation))
 	if _, err := in(east).GetCallerIdentity(p.ctx, nil); err != nil && p.fixed {
-		got(in(west).GetCallerIdentity(p.ctx, nil))
+		mustGet(in(west).GetCallerIdentity(p.ctx, nil))
 	} else {
-		got(0, err)
+		mustGet(0, err)
 	}
 	if _, err := p.east.Encrypt(p.ctx, &kms.EncryptInput{KeyId: ordersAlias, Plaintext: []byte("x")}); err != nil {
 		p.encrypt(p.west, ordersAlias)
@@ -55,8 +55,8 @@ func TestPassNamesWhatWasNotTried(t *testing.T) {
 			"closed connections", "silence", "refused connections", "DNS failures",
 			"unanswered connections (connect timeout)", "other server errors (such as a 503)",
 		},
-		Met:    []Use{{Operation: "Encrypt", Key: "alias/orders"}, {Operation: "STS GetCallerIdentity"}},
-		NotMet: []Use{},
+		Faulted:    []Use{{Operation: "Encrypt", Key: "alias/orders"}, {Operation: "STS GetCallerIdentity"}},
+		NotFaulted: []Use{},
 	}}
 	if diff := cmp.Diff(want, r.Survived); diff != "" {
 		t.Errorf("coverage (-want +got):\n%s\n%s", diff, r)
@@ -128,7 +128,7 @@ func TestNoteHasLongestStallOfAllRuns(t *testing.T) {
 		o.calls = []Call{heldCall(0, 5), servedCall(success)}
 		r.explainFailover(&Run{Fault: o.fault, Verdict: Passed}, o)
 	}
-	r.Accept(nil)
+	r.ApplyKnown(nil)
 
 	want := []string{
 		"Sign waited up to 5.0 s per call, in 1 call.",
@@ -148,7 +148,7 @@ func TestLongestStallIncludesRetriedErrors(t *testing.T) {
 	}
 	pass(fault("outage:"+east), heldCall(0, 0), heldCall(3, 3), servedCall(9))
 	pass(fault("hang:"+east), heldCall(0, 1), servedCall(1))
-	r.Accept(nil)
+	r.ApplyKnown(nil)
 
 	want := []string{
 		"Sign waited up to 1.0 s per call, in 1 call.",

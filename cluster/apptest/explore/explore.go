@@ -108,7 +108,7 @@ func Explore(ctx context.Context, o Options) (*Report, error) {
 	if ctx.Err() != nil {
 		s.report.Problem, s.report.Output, err = "the search was interrupted", "", nil
 	}
-	s.report.Accept(nil)
+	s.report.ApplyKnown(nil)
 	return s.report, err
 }
 

@@ -32,11 +32,11 @@ func (p pair) serve() {
 			current = p.west
 			out, err = current.Encrypt(p.ctx, in)
 		}
-		got(out, err)
+		mustGet(out, err)
 	}
 	encrypt("alias/orders", bug != "start-up")
-	l := got(net.Listen("tcp", "127.0.0.1:0"))
-	got(0, os.Symlink(l.Addr().String(), addressFile()))
+	l := mustGet(net.Listen("tcp", "127.0.0.1:0"))
+	mustGet(0, os.Symlink(l.Addr().String(), addressFile()))
 	server := &http.Server{ReadHeaderTimeout: time.Minute, Handler: http.HandlerFunc(func(http.ResponseWriter, *http.Request) {
 		encrypt("alias/orders", bug != "only-start-up")
 		encrypt("alias/invoices", bug != "second-key")
@@ -53,8 +53,8 @@ func (pair) load() {
 		time.Sleep(time.Millisecond)
 		address, err = os.Readlink(addressFile())
 	}
-	got(0, os.Remove(addressFile()))
-	got(http.Get("http://" + address)).Body.Close()
+	mustGet(0, os.Remove(addressFile()))
+	mustGet(http.Get("http://" + address)).Body.Close()
 }
 
 func TestServiceInAnOutage(t *testing.T) {
@@ -120,7 +120,7 @@ func TestPassShowsWhatItCostAndWhatWasLost(t *testing.T) {
 	log.add(run, o.calls)
 	r.explainFailover(run, o)
 	r.Survived = log.coverage()
-	r.Accept(nil)
+	r.ApplyKnown(nil)
 	for _, want := range []string{
 		"Sign waited up to 4.0 s per call, in 2 calls.",
 		"note: eu-west-1 rejected the failover with DisabledException",
@@ -152,7 +152,7 @@ func TestSparedRepetitionsGetTheirOwnOutage(t *testing.T) {
 	} {
 		log := newOutageLog(baseline, baseline)
 		log.add(&Run{Fault: fault("outage:" + east), Verdict: Passed}, c.calls)
-		if met := log.coverage()[0].Met[0].String(); met != c.met {
+		if met := log.coverage()[0].Faulted[0].String(); met != c.met {
 			t.Errorf("%s: met by %q, want %q", c.name, met, c.met)
 		}
 		wantIDs(t, c.name, slices.Collect(log.unmet), "", c.added)
@@ -191,7 +191,7 @@ func TestWaitsAreNotedOncePerOperation(t *testing.T) {
 		o.calls = []Call{{Operation: operation, Region: east, Faulted: true, held: time.Second}}
 		r.explainFailover(&Run{Fault: o.fault, Verdict: Passed}, o)
 	}
-	r.Accept(nil)
+	r.ApplyKnown(nil)
 	if len(r.Notes) != 2 || !strings.Contains(r.String(), "Verify waited") {
 		t.Errorf("want one note for each operation: %s", r)
 	}

@@ -6,7 +6,7 @@ import (
 )
 
 // fault parses an ID that is known to be valid.
-func fault(id string) Fault { return got(ParseFault(id)) }
+func fault(id string) Fault { return mustGet(ParseFault(id)) }
 
 func TestFaultIDsAndTheirRules(t *testing.T) {
 	for id, want := range map[string]string{

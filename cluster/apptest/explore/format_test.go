@@ -108,7 +108,7 @@ func mixedReport() *Report {
 			runOf("lag", -1, Passed),
 		},
 	}
-	r.Accept(Known{fault("lasting-error:Sign"): {Verdict: Leak}, fault("lag"): {Verdict: Hang}})
+	r.ApplyKnown(Known{fault("lasting-error:Sign"): {Verdict: Leak}, fault("lag"): {Verdict: Hang}})
 	return r
 }
 
@@ -207,7 +207,7 @@ func TestSummary(t *testing.T) {
 		"1 finding in 2 runs, but 1 fault could not be injected": {Runs: []*Run{failure, unreached}},
 	} {
 		for range 2 { // the command calls Accept again with the --known file
-			r.Accept(nil)
+			r.ApplyKnown(nil)
 			wantText(t, r.Summary, want)
 		}
 	}
@@ -215,7 +215,7 @@ func TestSummary(t *testing.T) {
 
 func TestAcceptedUnreachedFaultIsNotListed(t *testing.T) {
 	r := &Report{Idempotent: true, Runs: []*Run{runOf("lag", 0, NotReached)}}
-	r.Accept(Known{fault("lag"): {Verdict: NotReached}})
+	r.ApplyKnown(Known{fault("lag"): {Verdict: NotReached}})
 	if want := "\nNo findings in 1 run, apart from 1 accepted.\nRuns: 1 not-reached.\n"; r.String() != want {
 		t.Errorf("got %q, want %q", r, want)
 	}

@@ -101,11 +101,11 @@ func TestProgressAtTheTimeoutIsInconclusive(t *testing.T) {
 		t.Error("a command without progress does not hang")
 	}
 	r := &Report{Runs: []*Run{{Fault: f, Verdict: verdict(true, nil)}}}
-	r.Accept(Known{f: {Verdict: Failure}})
+	r.ApplyKnown(Known{f: {Verdict: Failure}})
 	wantText(t, r.Summary, "Inconclusive: 1 run did not finish within --timeout, out of 1")
 	known, err := ParseKnown(Known{}.Updated(r))
 	must(t, err)
-	r.Accept(known)
+	r.ApplyKnown(known)
 	if known[f].Verdict != Hang || r.Problem != "" || r.Obsolete != nil {
 		t.Errorf("with %v: %s", known, r)
 	}

@@ -64,7 +64,7 @@ func (p pair) run(program func(pair)) (err error) {
 
 var ordersAlias = new("alias/orders")
 
-func got[T any](value T, err error) T {
+func mustGet[T any](value T, err error) T {
 	if err != nil {
 		panic(err)
 	}
@@ -78,7 +78,7 @@ func require(ok bool, what string) {
 }
 
 func post(variable, path, body string) {
-	resp := got(http.Post(os.Getenv(variable)+path, "application/json", strings.NewReader(body)))
+	resp := mustGet(http.Post(os.Getenv(variable)+path, "application/json", strings.NewReader(body)))
 	defer resp.Body.Close()
 	require(resp.StatusCode < 300, path+": "+resp.Status)
 }
@@ -90,15 +90,15 @@ func scratchFile(name string) string { return filepath.Join(os.Getenv("MERIDIAN_
 func noRetries(o *kms.Options) { o.Retryer = aws.NopRetryer{} }
 
 func (p pair) encrypt(c *kms.Client, key *string) *kms.EncryptOutput {
-	return got(c.Encrypt(p.ctx, &kms.EncryptInput{KeyId: key, Plaintext: []byte("order")}))
+	return mustGet(c.Encrypt(p.ctx, &kms.EncryptInput{KeyId: key, Plaintext: []byte("order")}))
 }
 
 func (p pair) describe(key *string) *types.KeyMetadata {
-	return got(p.east.DescribeKey(p.ctx, &kms.DescribeKeyInput{KeyId: key})).KeyMetadata
+	return mustGet(p.east.DescribeKey(p.ctx, &kms.DescribeKeyInput{KeyId: key})).KeyMetadata
 }
 
 func (p pair) createKey() *string {
-	return got(p.east.CreateKey(p.ctx, &kms.CreateKeyInput{})).KeyMetadata.KeyId
+	return mustGet(p.east.CreateKey(p.ctx, &kms.CreateKeyInput{})).KeyMetadata.KeyId
 }
 
 func (p pair) roundTrip() {
@@ -106,7 +106,7 @@ func (p pair) roundTrip() {
 	if p.fixed {
 		key = sealed.KeyId
 	}
-	got(p.east.Decrypt(p.ctx, &kms.DecryptInput{KeyId: key, CiphertextBlob: sealed.CiphertextBlob}))
+	mustGet(p.east.Decrypt(p.ctx, &kms.DecryptInput{KeyId: key, CiphertextBlob: sealed.CiphertextBlob}))
 }
 
 // encryptAsGrantee needs a moved alias to work in each Region, and for the grantees of the old key.
@@ -123,8 +123,8 @@ func (p pair) markedRoundTrip() {
 	post("MERIDIAN_EXPLORE_URL", "/setup/begin"+account, "")
 	key := p.createKey()
 	post("MERIDIAN_EXPLORE_URL", "/setup/end"+account, "")
-	got(p.east.CreateAlias(p.ctx, &kms.CreateAliasInput{AliasName: ordersAlias, TargetKeyId: key}))
-	got(p.west.GenerateRandom(p.ctx, &kms.GenerateRandomInput{NumberOfBytes: new(int32(1))})) // another account
+	mustGet(p.east.CreateAlias(p.ctx, &kms.CreateAliasInput{AliasName: ordersAlias, TargetKeyId: key}))
+	mustGet(p.west.GenerateRandom(p.ctx, &kms.GenerateRandomInput{NumberOfBytes: new(int32(1))})) // another account
 	post("MERIDIAN_EXPLORE_URL", "/setup/end"+account, "")
 	p.roundTrip()
 }
@@ -132,13 +132,13 @@ func (p pair) markedRoundTrip() {
 func (p pair) findAlias() {
 	var aliases []types.AliasListEntry
 	for pages := kms.NewListAliasesPaginator(p.east, nil); pages.HasMorePages(); {
-		aliases = append(aliases, got(pages.NextPage(p.ctx)).Aliases...)
+		aliases = append(aliases, mustGet(pages.NextPage(p.ctx)).Aliases...)
 		if !p.fixed {
 			break
 		}
 	}
 	require(slices.ContainsFunc(aliases, func(a types.AliasListEntry) bool { return *a.AliasName == *ordersAlias }), "no alias")
-	ofKey := got(p.east.ListAliases(p.ctx, &kms.ListAliasesInput{KeyId: new(globalKey)}))
+	ofKey := mustGet(p.east.ListAliases(p.ctx, &kms.ListAliasesInput{KeyId: new(globalKey)}))
 	require(len(ofKey.Aliases) == 1, "a key's aliases fit into one page")
 }
 
@@ -147,15 +147,15 @@ func (p pair) enableRotation() {
 	if p.fixed {
 		primary = newClient(*p.describe(ordersAlias).MultiRegionConfiguration.PrimaryKey.Region, "test")
 	}
-	got(primary.EnableKeyRotation(p.ctx, &kms.EnableKeyRotationInput{KeyId: new(globalKey)}))
+	mustGet(primary.EnableKeyRotation(p.ctx, &kms.EnableKeyRotationInput{KeyId: new(globalKey)}))
 }
 
 // rotate writes a record that must be under new key material.
 func (p pair) rotate() {
 	old := p.describe(ordersAlias).CurrentKeyMaterialId
-	got(p.east.RotateKeyOnDemand(p.ctx, &kms.RotateKeyOnDemandInput{KeyId: new(globalKey)}))
+	mustGet(p.east.RotateKeyOnDemand(p.ctx, &kms.RotateKeyOnDemandInput{KeyId: new(globalKey)}))
 	for {
-		out := got(p.east.GenerateDataKey(p.ctx, &kms.GenerateDataKeyInput{KeyId: new(globalKey), KeySpec: "AES_256"}))
+		out := mustGet(p.east.GenerateDataKey(p.ctx, &kms.GenerateDataKeyInput{KeyId: new(globalKey), KeySpec: "AES_256"}))
 		rotated := *out.KeyMaterialId != *old
 		require(os.WriteFile(scratchFile("rotated"), fmt.Append(nil, rotated), 0o600) == nil, "cannot write")
 		if rotated || !p.fixed {
@@ -165,20 +165,20 @@ func (p pair) rotate() {
 }
 
 func (p pair) checkRotated() {
-	require(string(got(os.ReadFile(scratchFile("rotated")))) == "true", "the record is under the old material")
+	require(string(mustGet(os.ReadFile(scratchFile("rotated")))) == "true", "the record is under the old material")
 }
 
 // awaitRotation depends on eu-west-1 without calling it.
 func (p pair) awaitRotation() {
-	got(p.east.RotateKeyOnDemand(p.ctx, &kms.RotateKeyOnDemandInput{KeyId: new(globalKey)}))
-	rotations := got(p.east.ListKeyRotations(p.ctx, &kms.ListKeyRotationsInput{KeyId: new(globalKey)})).Rotations
+	mustGet(p.east.RotateKeyOnDemand(p.ctx, &kms.RotateKeyOnDemandInput{KeyId: new(globalKey)}))
+	rotations := mustGet(p.east.ListKeyRotations(p.ctx, &kms.ListKeyRotationsInput{KeyId: new(globalKey)})).Rotations
 	require(p.fixed || len(rotations) == 1, "the rotation is not complete")
 }
 
 // awaitHeld returns once the server holds a request to us-east-1, or has served it.
 func (p pair) awaitHeld() {
 	for {
-		resp := got(http.Get(os.Getenv("MERIDIAN_ENDPOINT") + "/_meridian/v1/calls?region=us-east-1"))
+		resp := mustGet(http.Get(os.Getenv("MERIDIAN_ENDPOINT") + "/_meridian/v1/calls?region=us-east-1"))
 		var text strings.Builder
 		_ = resp.Write(&text)
 		if strings.Contains(text.String(), "Encrypt") {
@@ -228,35 +228,35 @@ func (p pair) ensureKey() {
 	_, err := p.east.CreateAlias(p.ctx, &kms.CreateAliasInput{AliasName: alias, TargetKeyId: key})
 	switch {
 	case !isError[*types.AlreadyExistsException](err):
-		got(0, err)
+		mustGet(0, err)
 	case p.fixed:
-		got(p.east.ScheduleKeyDeletion(p.ctx, &kms.ScheduleKeyDeletionInput{KeyId: key}))
+		mustGet(p.east.ScheduleKeyDeletion(p.ctx, &kms.ScheduleKeyDeletionInput{KeyId: key}))
 	default:
-		got(p.east.UpdateAlias(p.ctx, &kms.UpdateAliasInput{AliasName: alias, TargetKeyId: key}))
+		mustGet(p.east.UpdateAlias(p.ctx, &kms.UpdateAliasInput{AliasName: alias, TargetKeyId: key}))
 	}
 }
 
 func (p pair) grant(c *kms.Client) {
-	got(c.CreateGrant(p.ctx, &kms.CreateGrantInput{
+	mustGet(c.CreateGrant(p.ctx, &kms.CreateGrantInput{
 		KeyId: new(globalKey), GranteePrincipal: new("arn:aws:iam::111122223333:root"), Operations: []types.GrantOperation{"Encrypt"},
 	}))
 }
 
 func (p pair) addReplica() {
 	south := newClient("ap-southeast-2", "test")
-	got(p.east.ReplicateKey(p.ctx, &kms.ReplicateKeyInput{KeyId: new(globalKey), ReplicaRegion: new("ap-southeast-2")}))
+	mustGet(p.east.ReplicateKey(p.ctx, &kms.ReplicateKeyInput{KeyId: new(globalKey), ReplicaRegion: new("ap-southeast-2")}))
 	p.grant(p.east)
 	if p.fixed {
-		got(south.CreateAlias(p.ctx, &kms.CreateAliasInput{AliasName: ordersAlias, TargetKeyId: new(globalKey)}))
+		mustGet(south.CreateAlias(p.ctx, &kms.CreateAliasInput{AliasName: ordersAlias, TargetKeyId: new(globalKey)}))
 		p.grant(south)
 		p.grant(p.west)
 	}
 }
 
 func (p pair) deleteFamily() {
-	got(p.east.ScheduleKeyDeletion(p.ctx, &kms.ScheduleKeyDeletionInput{KeyId: new(globalKey)}))
+	mustGet(p.east.ScheduleKeyDeletion(p.ctx, &kms.ScheduleKeyDeletionInput{KeyId: new(globalKey)}))
 	if p.fixed {
-		got(p.west.ScheduleKeyDeletion(p.ctx, &kms.ScheduleKeyDeletionInput{KeyId: new(globalKey)}))
+		mustGet(p.west.ScheduleKeyDeletion(p.ctx, &kms.ScheduleKeyDeletionInput{KeyId: new(globalKey)}))
 	}
 }
 
@@ -264,9 +264,9 @@ func (p pair) newAliasedKey() {
 	key := p.createKey()
 	_, err := p.east.CreateAlias(p.ctx, &kms.CreateAliasInput{AliasName: new("alias/new"), TargetKeyId: key})
 	if err != nil && p.fixed {
-		got(p.east.ScheduleKeyDeletion(p.ctx, &kms.ScheduleKeyDeletionInput{KeyId: key}))
+		mustGet(p.east.ScheduleKeyDeletion(p.ctx, &kms.ScheduleKeyDeletionInput{KeyId: key}))
 	}
-	got(0, err)
+	mustGet(0, err)
 }
 
 // rotateManually moves the alias of newAliasedKey to a key that looks the same.
@@ -280,7 +280,7 @@ func (p pair) lockOut() {
 	key := p.createKey()
 	_, err := p.east.TagResource(p.ctx, &kms.TagResourceInput{KeyId: key, Tags: []types.Tag{{TagKey: new("a"), TagValue: new("b")}}})
 	require(err == nil || !p.fixed, "cannot tag")
-	got(p.east.PutKeyPolicy(p.ctx, &kms.PutKeyPolicyInput{
+	mustGet(p.east.PutKeyPolicy(p.ctx, &kms.PutKeyPolicyInput{
 		KeyId: key, BypassPolicyLockoutSafetyCheck: true,
 		Policy: new(`{"Version":"2012-10-17","Statement":[{"Effect":"Deny","Principal":"*","Action":"kms:*","Resource":"*"}]}`),
 	}))
@@ -292,11 +292,11 @@ func (p pair) secondClient() {
 	if !p.fixed {
 		options = append(options, noRetries)
 	}
-	got(p.west.GenerateRandom(p.ctx, &kms.GenerateRandomInput{NumberOfBytes: new(int32(1))}, options...))
+	mustGet(p.west.GenerateRandom(p.ctx, &kms.GenerateRandomInput{NumberOfBytes: new(int32(1))}, options...))
 }
 
 func (p pair) useReplica() {
-	got(p.east.ReplicateKey(p.ctx, &kms.ReplicateKeyInput{KeyId: new(globalKey), ReplicaRegion: new("ap-southeast-2")}))
+	mustGet(p.east.ReplicateKey(p.ctx, &kms.ReplicateKeyInput{KeyId: new(globalKey), ReplicaRegion: new("ap-southeast-2")}))
 	if p.fixed {
 		postControl("/converge", "{}")
 	}
@@ -314,6 +314,6 @@ func (p pair) varyRegion() {
 // healAndStop must not remove the fault, nor keep the final state from being read.
 func (p pair) healAndStop() {
 	postControl("/heal", "{}")
-	got(p.east.DescribeKey(p.ctx, &kms.DescribeKeyInput{KeyId: ordersAlias}, noRetries))
+	mustGet(p.east.DescribeKey(p.ctx, &kms.DescribeKeyInput{KeyId: ordersAlias}, noRetries))
 	postControl("/regions/eu-west-1/stop", "{}")
 }

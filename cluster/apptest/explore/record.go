@@ -304,7 +304,7 @@ func (r *recording) noteOutcome(c *Call) {
 	}
 	if i := r.fault.selects(c.alternatives); c.Faulted && i >= 0 {
 		hidden := c.alternatives[i]
-		isHidden := func(a stale.Alternative) bool { return a.Before == hidden.Before }
+		isHidden := func(a stale.Alternative) bool { return a.BeforeSeq == hidden.BeforeSeq }
 		r.lag = hidden.Age
 		r.seen = r.seen || slices.ContainsFunc(r.calls, func(other Call) bool {
 			wasServed := other.Status != 0 && !other.Faulted

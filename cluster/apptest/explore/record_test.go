@@ -84,7 +84,7 @@ func TestRepeatedStaleReadLastsFivePollsAndMinStale(t *testing.T) {
 }
 
 func TestStaleReadNotesWhetherTheChangeWasSeen(t *testing.T) {
-	hidden := []stale.Alternative{{Before: 7, Age: time.Second}}
+	hidden := []stale.Alternative{{BeforeSeq: 7, Age: time.Second}}
 	for _, c := range []struct {
 		earlier Call
 		want    bool
@@ -93,7 +93,7 @@ func TestStaleReadNotesWhetherTheChangeWasSeen(t *testing.T) {
 		{Call{Status: 0, Region: east, alternatives: hidden}, false},
 		{Call{Status: 200, Region: east, alternatives: hidden, Faulted: true}, false},
 		{Call{Status: 200, Region: west, alternatives: hidden}, false},
-		{Call{Status: 200, Region: east, alternatives: []stale.Alternative{{Before: 6}}}, false},
+		{Call{Status: 200, Region: east, alternatives: []stale.Alternative{{BeforeSeq: 6}}}, false},
 	} {
 		r := newRecording(fault("stale-read:Sign"), nil)
 		r.calls = []Call{c.earlier}

@@ -102,10 +102,10 @@ type Finding struct {
 // Finished reports whether the search tried all of its faults, even if some were not reached.
 func (r *Report) Finished() bool { return r.Problem == "" || r.onlyInconclusive }
 
-// Accept applies the --known file, in which each line names a fault whose bad result the user accepts. It
+// ApplyKnown applies the --known file, in which each line names a fault whose bad result the user accepts. It
 // marks the runs that the file covers, and rebuilds the findings and notes from the other runs, worst
 // first. It also lists the file's lines that are no longer needed, and updates Problem and the summary.
-func (r *Report) Accept(known Known) {
+func (r *Report) ApplyKnown(known Known) {
 	r.Findings, r.Obsolete = []*Finding{}, nil
 	r.Notes = append([]*Finding{}, r.runNotes...)
 	runs := slices.Clone(r.Runs)

@@ -22,7 +22,7 @@ func sampleReport() *Report {
 			Detail: hostile, Reproduce: hostile, Exit: Exit{Code: 1, Output: hostile},
 		})
 	}
-	r.Accept(nil)
+	r.ApplyKnown(nil)
 	return r
 }
 
@@ -54,7 +54,7 @@ func TestFailedReadsAfterOneWriteAreOneFinding(t *testing.T) {
 			r.Runs = append(r.Runs, s.newRun(c, &observation{recording: &recording{hits: 1}, exit: Exit{Code: 1}, rerun: &Exit{Code: 1}}))
 		}
 	}
-	if r.Accept(nil); len(r.Findings) != 4 || len(r.Findings[2].Runs) != 2 {
+	if r.ApplyKnown(nil); len(r.Findings) != 4 || len(r.Findings[2].Runs) != 2 {
 		t.Errorf("want only DescribeKey and GetKeyPolicy grouped: %s", r)
 	}
 }
@@ -66,7 +66,7 @@ lost-response:CreateAlias,skip=2 failure
 lost-response:EnableKey,skip=3 leak`)
 	must(t, err)
 	r := sampleReport()
-	r.Accept(known)
+	r.ApplyKnown(known)
 	accepted := []bool{r.Runs[0].Accepted, r.Runs[1].Accepted, r.Runs[2].Accepted}
 	if diff := cmp.Diff([]bool{true, false, false}, accepted); diff != "" {
 		t.Errorf("accepted runs, of which only the first has a milder verdict (-want +got):\n%s", diff)
@@ -80,7 +80,7 @@ lost-response:EnableKey,skip=3 leak`)
 	text := known.Updated(r)
 	known, err = ParseKnown(text)
 	must(t, err)
-	if r.Accept(known); len(r.Findings)+len(r.Obsolete) > 0 || !strings.Contains(text, "CreateGrant leak a reason\n") {
+	if r.ApplyKnown(known); len(r.Findings)+len(r.Obsolete) > 0 || !strings.Contains(text, "CreateGrant leak a reason\n") {
 		t.Errorf("after the update to\n%s: %s", text, r)
 	}
 	for _, bad := range []string{
@@ -145,7 +145,7 @@ func FuzzParseKnown(f *testing.F) {
 func TestUnreachedFaultIsInconclusive(t *testing.T) {
 	f := Fault{Kind: Outage, Region: "eu-west-1"}
 	r := &Report{Runs: []*Run{{Fault: f, Verdict: NotReached, Detail: "Why."}, {Verdict: Passed}}}
-	r.Accept(Known{f: {Verdict: Failure}})
+	r.ApplyKnown(Known{f: {Verdict: Failure}})
 	if want := "not-reached: outage:eu-west-1: Why.\nInconclusive: 1 fault could not"; !strings.Contains(r.String(), want) {
 		t.Errorf("report %q lacks %q", r.String(), want)
 	}
@@ -154,7 +154,7 @@ func TestUnreachedFaultIsInconclusive(t *testing.T) {
 	}
 	known, err := ParseKnown("outage:eu-west-1 not-reached rarely used")
 	must(t, err)
-	if r.Accept(known); r.Problem != "" || !strings.HasSuffix(known.Updated(r), "\noutage:eu-west-1 not-reached rarely used\n") {
+	if r.ApplyKnown(known); r.Problem != "" || !strings.HasSuffix(known.Updated(r), "\noutage:eu-west-1 not-reached rarely used\n") {
 		t.Errorf("got %s and %s", r, known.Updated(r))
 	}
 	if known.accepts(&Run{Fault: f, Verdict: Leak}) {
@@ -184,7 +184,7 @@ func TestKnownOutageCoversClosedConnections(t *testing.T) {
 		{Fault: fault("outage:us-east-1,mode=refuse"), Verdict: Failure},
 	}}
 	known := Known{fault("outage:us-east-1"): {Failure, "no failover yet"}}
-	r.Accept(known)
+	r.ApplyKnown(known)
 	if len(r.Findings) != 0 {
 		t.Errorf("findings = %+v, want none", r.Findings)
 	}

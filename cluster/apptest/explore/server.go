@@ -80,12 +80,12 @@ func startServer(ctx context.Context, o *Options) (s *server, err error) {
 }
 
 func (s *server) url() string {
-	file := s.cluster.Client().File
+	file := s.cluster.Client().Layout
 	return "http://" + file.Addr(file.Port)
 }
 
 // regions returns the cluster's Regions, including those started on demand.
-func (s *server) regions() []string { return s.cluster.Client().File.Names() }
+func (s *server) regions() []string { return s.cluster.Client().Layout.Names() }
 
 // provideRegions is an [attach.RegionsFunc].
 func (s *server) provideRegions(ctx context.Context, wanted []string) []string {
@@ -98,7 +98,7 @@ func (s *server) provideRegions(ctx context.Context, wanted []string) []string {
 // stoppedRegions returns the Regions that the command has stopped.
 func (s *server) stoppedRegions() (names []string) {
 	alive := func(node string) bool { return process.Node(s.cluster.Dir, node).Alive() }
-	for _, region := range s.cluster.Client().File.Regions {
+	for _, region := range s.cluster.Client().Layout.Regions {
 		if !slices.ContainsFunc(region.Names(), alive) {
 			names = append(names, region.Name)
 		}

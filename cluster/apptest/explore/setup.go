@@ -28,20 +28,20 @@ const anyAccount = ""
 // requests get no faults, its changes are never hidden, and the keys that it creates are the
 // existing keys, which stand for those that a production account already has.
 type setup struct {
-	begun       bool                // the command has started
-	open        map[string]int      // depth of the marked blocks, by account
-	visible     map[position]uint64 // the last log record that a stale read must reflect
-	existing    inventory           // the existing keys, as set-up code has left them
-	labels      map[ref]string      // names of the existing keys that are the same in each run
-	labelCounts map[string]int      // number of labeled keys, by all that they have in common
+	begun       bool                     // the command has started
+	open        map[string]int           // depth of the marked blocks, by account
+	visible     map[accountRegion]uint64 // the last log record that a stale read must reflect
+	existing    inventory                // the existing keys, as set-up code has left them
+	labels      map[ref]string           // names of the existing keys that are the same in each run
+	labelCounts map[string]int           // number of labeled keys, by all that they have in common
 }
 
-type position struct{ account, region string }
+type accountRegion struct{ account, region string }
 
 func newSetup() setup {
 	return setup{
 		open:        map[string]int{},
-		visible:     map[position]uint64{},
+		visible:     map[accountRegion]uint64{},
 		labels:      map[ref]string{},
 		labelCounts: map[string]int{},
 	}
@@ -77,8 +77,9 @@ func (s *setup) labelCreatedKey(region string, response []byte) {
 
 // hideable returns the alternatives that a stale read may serve to account.
 func (s *setup) hideable(alternatives []stale.Alternative, account, region string) []stale.Alternative {
-	visible := max(s.visible[position{account, region}], s.visible[position{anyAccount, region}])
-	return slices.DeleteFunc(slices.Clone(alternatives), func(a stale.Alternative) bool { return a.Before <= visible })
+	visible := max(s.visible[accountRegion{account, region}], s.visible[accountRegion{anyAccount, region}])
+	isTooOld := func(a stale.Alternative) bool { return a.BeforeSeq <= visible }
+	return slices.DeleteFunc(slices.Clone(alternatives), isTooOld)
 }
 
 // endInitialSetup makes all keys existing keys, and puts all changes out of the reach of stale reads.
@@ -133,7 +134,7 @@ func (s *server) makeVisible(ctx context.Context, account string) error {
 		if err != nil {
 			return err
 		}
-		s.setup.visible[position{account, region}] = status.Seq
+		s.setup.visible[accountRegion{account, region}] = status.Seq
 	}
 	return nil
 }

@@ -37,7 +37,7 @@ func RunAccount(
 // readError returns the reason why a key could not be read in either Region, or nil.
 func (c *check) readError(key arn.Key) error {
 	replica := key
-	replica.Region = c.ReadyIn
+	replica.Region = c.Target
 	return cmp.Or(c.unreadable[key.String()], c.unreadable[replica.String()])
 }
 

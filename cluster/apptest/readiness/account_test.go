@@ -25,9 +25,9 @@ func (f *fixture) checkAccount(records ...object) *Report {
 }
 
 func (f *fixture) runAccount(records ...object) (*Report, error) {
-	file, root := f.Client().File, credentials.StaticCredentialsProvider{Value: endpoint.DevelopmentKey(owner)}
+	file, root := f.Client().Layout, credentials.StaticCredentialsProvider{Value: endpoint.DevelopmentKey(owner)}
 	e := endpoint.Endpoint{URL: "http://" + file.Addr(file.Port), HTTP: f.HTTP, Key: root}
-	o := Options{Region: east, ReadyIn: west, External: true, AssumeIAM: true, Note: f.t.Logf}
+	o := Options{Source: east, Target: west, External: true, AssumeIAM: true, Note: f.t.Logf}
 	return RunAccount(f.t.Context(), e, nil, o, writeTrail(f.t, records))
 }
 

@@ -29,9 +29,9 @@ type Totals struct {
 // A premise identifies an Assumption.
 type premise struct{ name, message string }
 
-// undecided names the assumption that an auxiliary request works in spite of an obstacle that is not proved, or
+// unproved names the assumption that an auxiliary request works in spite of an obstacle that is not proved, or
 // is no longer needed if the source Region rejects it too.
-const undecided = "undecided"
+const unproved = "undecided"
 
 // unknownIAM names the assumption about the IAM policies that were not given. They are the commonest reason for a
 // failover to be denied, so only Options.AssumeIAM accepts it.
@@ -59,15 +59,15 @@ func (d *diagnosis) noteAssumptions() {
 		d.assume("session-policy", "session policies, which the records lack, treat both Regions alike")
 	}
 	if name, _ := arn.Parse(d.Name); name.Form.IsARN() && !d.group.byService {
-		d.assume("arn", "clients replace the ARNs of %s with those of %s", d.Region, d.ReadyIn)
+		d.assume("arn", "clients replace the ARNs of %s with those of %s", d.Source, d.Target)
 	}
 	if d.request.Facts["aws:sourceip"] != "" && len(d.testsInTarget(d.Use, "aws:sourceip")) > 0 {
 		d.assume("source-ip", "callers keep their IP addresses")
 	}
 	for name, value := range d.Context {
-		moved := d.forService && moveARN(value, d.Region, d.ReadyIn) != value
+		moved := d.viaService && moveARN(value, d.Source, d.Target) != value
 		if moved && (d.inTarget.Grant != "" || len(d.testsInTarget(d.Use, contextKey+name)) > 0) {
-			d.assume("resource-name", "a service's resource has the same name in %s", d.ReadyIn)
+			d.assume("resource-name", "a service's resource has the same name in %s", d.Target)
 		}
 	}
 }

@@ -27,8 +27,8 @@ import (
 
 // Options selects the requests to evaluate.
 type Options struct {
-	Region    string `json:"region"`              // the source
-	ReadyIn   string `json:"readyIn"`             // the target
+	Source    string `json:"region"`              // the source
+	Target    string `json:"readyIn"`             // the target
 	External  bool   `json:"cloudtrail"`          // the records are from CloudTrail, not from the cluster's audit log
 	Key       string `json:"key,omitempty"`       // if set, the ID, alias or ARN of the only key to report
 	AssumeIAM bool   `json:"assumeIam,omitempty"` // a request counts as working even if its IAM policies are unknown
@@ -47,7 +47,7 @@ type check struct {
 	selected       []*regionalKey // by Options.Key
 	classes        policy.Classifier
 	iam            []iamPolicy
-	known          map[string]bool     // the account IDs and key IDs of both Regions' keys
+	knownIDs       map[string]bool     // the account IDs and key IDs of both Regions' keys
 	maybeOmitted   bool                // the keys may be an incomplete copy of those in the records
 	unreadable     map[string]error    // by key ARN
 	groups         map[string]*Group   // by signature
@@ -60,12 +60,12 @@ type check struct {
 func newCheck(explain explainer, o Options) *check {
 	return &check{
 		explain: explain, classes: policy.Classifier{}, groups: map[string]*Group{}, findings: map[string]*Finding{},
-		source: inventory{}, target: inventory{}, known: map[string]bool{},
+		source: inventory{}, target: inventory{}, knownIDs: map[string]bool{},
 		events: map[uint64]bool{}, seed: maphash.MakeSeed(),
 		Report: Report{
 			Options: o, Result: unknown, Findings: []*Finding{}, Groups: []*Group{}, Notes: []string{},
-			Requests: map[string]int{Works: 0, Fails: 0, unknown: 0, notCounted: 0, keyRetired: 0},
-			ARNs:     map[string][]string{}, IAM: map[string][]string{}, Warnings: map[string][]string{},
+			Requests:   map[string]int{Works: 0, Fails: 0, unknown: 0, notCounted: 0, keyRetired: 0},
+			TargetARNs: map[string][]string{}, RequiredIAM: map[string][]string{}, Warnings: map[string][]string{},
 			Assumptions: []*Assumption{}, OtherOperations: map[string]int{},
 		},
 	}
@@ -78,8 +78,8 @@ func Run(ctx context.Context, in controlapi.Inspector, o Options, paths ...strin
 	if err != nil {
 		return nil, err
 	}
-	known := slices.Contains(summary.Regions, o.Region) && slices.Contains(summary.Regions, o.ReadyIn)
-	if !known || o.Region == o.ReadyIn {
+	known := slices.Contains(summary.Regions, o.Source) && slices.Contains(summary.Regions, o.Target)
+	if !known || o.Source == o.Target {
 		return nil, fmt.Errorf("%w: REGION and --ready-in must be two of the cluster's Regions: %s",
 			client.ErrUsage, strings.Join(summary.Regions, ", "))
 	}
@@ -91,17 +91,17 @@ func Run(ctx context.Context, in controlapi.Inspector, o Options, paths ...strin
 	}
 	return c.run(ctx, func(add func(*record) error) error {
 		lines := &reader{add: add}
-		return in.Audit(ctx, client.AuditQuery{Regions: []string{o.Region}},
+		return in.Audit(ctx, client.AuditQuery{Regions: []string{o.Source}},
 			func(r *audit.Record) error { return lines.readRecord(r.Line) })
 	})
 }
 
 // run reads the keys, evaluates the records that read passes to add, and completes the report.
 func (c *check) run(ctx context.Context, read func(add func(*record) error) error) (*Report, error) {
-	if err := c.readKeys(ctx, c.Region, c.source); err != nil {
+	if err := c.readKeys(ctx, c.Source, c.source); err != nil {
 		return nil, err
 	}
-	if err := c.readKeys(ctx, c.ReadyIn, c.target); err != nil {
+	if err := c.readKeys(ctx, c.Target, c.target); err != nil {
 		return nil, err
 	}
 	if err := c.selectKey(); err != nil {
@@ -121,7 +121,7 @@ func (c *check) run(ctx context.Context, read func(add func(*record) error) erro
 	}
 	c.dropOwnersCopies()
 	uses := c.usesToEvaluate()
-	if err := cmp.Or(c.predict(ctx, c.Region, uses), c.predict(ctx, c.ReadyIn, uses)); err != nil {
+	if err := cmp.Or(c.predict(ctx, c.Source, uses), c.predict(ctx, c.Target, uses)); err != nil {
 		return nil, err
 	}
 	c.summarize()
@@ -137,7 +137,7 @@ func (c *check) selectKey() error {
 		}
 	}
 	if c.Key != "" && c.selected == nil {
-		return fmt.Errorf("%w: --key: %s has no key or alias %.200q", client.ErrUsage, c.Region, c.Key)
+		return fmt.Errorf("%w: --key: %s has no key or alias %.200q", client.ErrUsage, c.Source, c.Key)
 	}
 	return nil
 }
@@ -151,7 +151,7 @@ func (c *check) usesToEvaluate() (uses []*Use) {
 	used := map[arn.Key]bool{}
 	for _, g := range c.Groups {
 		for _, u := range g.Keys {
-			used[u.key] = used[u.key] || (g.Result == "" && !g.auxiliary() && g.Operation != "DescribeKey")
+			used[u.key] = used[u.key] || (g.Result == "" && !g.isGrantOrService() && g.Operation != "DescribeKey")
 		}
 	}
 	for _, g := range c.Groups {
@@ -171,9 +171,11 @@ func (c *check) dropOwnersCopies() {
 	id := func(g *Group) string { return g.callerID + g.Operation + g.Keys[0].Name + g.Keys[0].ARN }
 	named := map[string]bool{}
 	for _, g := range c.Groups {
-		named[id(g)] = named[id(g)] || !g.ownersCopy
+		named[id(g)] = named[id(g)] || !g.crossAccountRecord
 	}
-	c.Groups = slices.DeleteFunc(c.Groups, func(g *Group) bool { return g.ownersCopy && (!c.External || named[id(g)]) })
+	c.Groups = slices.DeleteFunc(c.Groups, func(g *Group) bool {
+		return g.crossAccountRecord && (!c.External || named[id(g)])
+	})
 }
 
 // predict has the named Region evaluate uses, and appends to their predictions.
@@ -206,7 +208,7 @@ func (c *check) requestIn(name string, u *Use) region.RecordedRequest {
 		q.Alias = arn.Alias{Partition: key.Partition, Region: name, Account: key.Account, Name: u.alias}.String()
 	}
 	q.Principal = c.principalInSource(u)
-	if name == c.ReadyIn {
+	if name == c.Target {
 		c.moveRequest(&q, u)
 	}
 	if k := c.source.find(key); k != nil {
@@ -254,7 +256,7 @@ func (c *check) readKeys(ctx context.Context, name string, in inventory) error {
 		return fmt.Errorf("%w: read the keys of %s: %v", client.ErrUnknown, name, err)
 	}
 	c.classes.Add(response.Conditions...)
-	if name == c.ReadyIn { // both Regions have the same identity file
+	if name == c.Target { // both Regions have the same identity file
 		for _, a := range response.Attachments {
 			c.iam = append(c.iam, newIAMPolicy(a))
 		}
@@ -268,8 +270,8 @@ func (c *check) readKeys(ctx context.Context, name string, in inventory) error {
 		k := &regionalKey{OwnState: state.Own, key: key, primary: state.Shared.Primary}
 		k.allowingRisks = map[string]string{}
 		k.tags = tagValues(state.Own.TagList)
-		c.known[key.Account], c.known[key.ID] = true, true
-		if k.Policy == "" && name != c.Region { // a deleted key has no policy
+		c.knownIDs[key.Account], c.knownIDs[key.ID] = true, true
+		if k.Policy == "" && name != c.Source { // a deleted key has no policy
 			continue
 		}
 		for _, id := range append([]string{key.ID}, k.Aliases...) {

@@ -150,7 +150,7 @@ func FuzzRead(f *testing.F) {
 		f.Add([]byte(text))
 	}
 	f.Fuzz(func(t *testing.T, text []byte) {
-		c := newCheck(nil, Options{Region: east, ReadyIn: west, External: true})
+		c := newCheck(nil, Options{Source: east, Target: west, External: true})
 		r := &reader{add: func(r *record) error {
 			c.add(r)
 			return nil
@@ -183,7 +183,7 @@ func TestUntestedValuesDoNotSplitGroups(t *testing.T) {
 }
 
 func TestRequestsBeyondTheLimitAreUnknown(t *testing.T) {
-	c := newCheck(nil, Options{Region: east, ReadyIn: west, External: true})
+	c := newCheck(nil, Options{Source: east, Target: west, External: true})
 	r := new(record)
 	r.EventSource, r.EventName, r.AWSRegion = kmsSource, "GenerateRandom", east
 	for i := range maxGroups + 2 {

@@ -28,11 +28,11 @@ type diagnosis struct {
 func (d *diagnosis) found(result, cause, fix, format string, args ...any) {
 	f, g := &Finding{Result: result, Cause: cause, Key: d.ARN, Message: fmt.Sprintf(format, args...), Fix: fix}, d.group
 	failsOnlyInTarget := result == Fails && cause != "fails-in-both" && d.inSource.Allowed
-	if g.auxiliary() && !failsOnlyInTarget {
+	if g.isGrantOrService() && !failsOnlyInTarget {
 		if result == Fails && d.lackingFacts() == "" {
-			d.assume(undecided, "these are no longer needed, because %s now rejects them: %s", d.Region, f.Message)
+			d.assume(unproved, "these are no longer needed, because %s now rejects them: %s", d.Source, f.Message)
 		} else {
-			d.assume(undecided, "these work, although %s", f.Message)
+			d.assume(unproved, "these work, although %s", f.Message)
 		}
 		if g.Result != Fails {
 			g.Result = notCounted
@@ -68,7 +68,7 @@ func (d *diagnosis) run() {
 		d.found(Fails, "single-region", fix, "%s is a single-Region key", id)
 		return
 	case d.replica == nil:
-		d.found(Fails, "no-replica", d.replicateFix(), "%s has no replica in %s", id, d.ReadyIn)
+		d.found(Fails, "no-replica", d.replicateFix(), "%s has no replica in %s", id, d.Target)
 		d.checkAlias()
 	default:
 		d.checkAlias()
@@ -76,19 +76,19 @@ func (d *diagnosis) run() {
 		d.checkAccess()
 	}
 	d.noteAssumptions()
-	there := d.requestIn(d.ReadyIn, d.Use)
+	there := d.requestIn(d.Target, d.Use)
 	allowedByKey := d.inTarget.Allowed && !d.inTarget.NeedsIAM
 	needsIAM := d.inSource.NeedsIAM && !allowedByKey
-	mayNeedIAM := d.implied() && mayLoseAccess(d.inSource.CasesWithIAM, d.inTarget.Cases)
+	mayNeedIAM := d.targetAllowsAsMuch() && mayLoseAccess(d.inSource.CasesWithIAM, d.inTarget.Cases)
 	if d.inSource.AssumedIAM && (needsIAM || mayNeedIAM) && !d.group.byService {
-		addToSet(d.IAM, d.group.Caller, "kms:"+there.Permission+" on "+cmp.Or(there.Key, "*"))
+		addToSet(d.RequiredIAM, d.group.Caller, "kms:"+there.Permission+" on "+cmp.Or(there.Key, "*"))
 	}
 	if name, _ := arn.Parse(d.Name); name.Form.IsARN() && !d.group.byService {
-		addToSet(d.ARNs, d.Name, cmp.Or(there.Alias, there.Key))
+		addToSet(d.TargetARNs, d.Name, cmp.Or(there.Alias, there.Key))
 	}
-	if d.movesContext {
+	if d.contextRewritten {
 		d.Notes = append(d.Notes, "in the encryption context of a service's request, "+
-			"an ARN of "+d.Region+" was evaluated as that of "+d.ReadyIn)
+			"an ARN of "+d.Source+" was evaluated as that of "+d.Target)
 	}
 }
 
@@ -96,8 +96,8 @@ func (d *diagnosis) run() {
 func (d *diagnosis) foundNoKey() {
 	fix := "if the key still exists, see what `meridian seed from` left out"
 	switch {
-	case d.ARN == "" || d.known[d.key.Account]:
-	case d.known[d.key.ID]:
+	case d.ARN == "" || d.knownIDs[d.key.Account]:
+	case d.knownIDs[d.key.ID]:
 		d.Notes = append(d.Notes, "account "+d.key.Account+" in the records matches no key: seed without --account")
 	default:
 		fix = "check the same records with the keys of account " + d.key.Account
@@ -113,13 +113,13 @@ func (d *diagnosis) checkAlias() {
 	case d.alias == "" || is.ID == d.key.ID:
 	case was.ID != d.key.ID:
 		d.found(Fails, "fails-in-both", "name the old key by its ARN to decrypt or verify old data",
-			"%s no longer names %s, in %s either", d.alias, d.key.ID, d.Region)
+			"%s no longer names %s, in %s either", d.alias, d.key.ID, d.Source)
 	case is.ID == "":
-		fix := d.command(d.riskOfEnabling(), cliCommand("create-alias", d.ReadyIn, args...))
-		d.found(Fails, "alias", fix, "%s does not exist in %s", d.alias, d.ReadyIn)
+		fix := d.fixWithRisk(d.riskOfEnabling(), cliCommand("create-alias", d.Target, args...))
+		d.found(Fails, "alias", fix, "%s does not exist in %s", d.alias, d.Target)
 	default:
-		risk := "the alias's users in " + d.ReadyIn + " could no longer decrypt or verify their data with it"
-		fix := d.command(risk, cliCommand("update-alias", d.ReadyIn, args...))
+		risk := "the alias's users in " + d.Target + " could no longer decrypt or verify their data with it"
+		fix := d.fixWithRisk(risk, cliCommand("update-alias", d.Target, args...))
 		d.found(Fails, "alias", fix, "%s names the unrelated key %s", d.alias, is)
 	}
 }
@@ -133,49 +133,49 @@ func (d *diagnosis) checkState() {
 		return
 	}
 	state, risk := "is "+d.replica.State, d.riskOfEnabling()
-	enable := cliCommand("enable-key", d.ReadyIn, "--key-id", d.key.ID)
+	enable := cliCommand("enable-key", d.Target, "--key-id", d.key.ID)
 	var fix string
 	switch {
 	case d.replica.State == keystate.Creating:
 		fix = "wait until the replica is Enabled"
 	case strings.HasSuffix(d.replica.State, "Deletion"):
 		state = "is pending deletion"
-		fix = d.command(risk, cliCommand("cancel-key-deletion", d.ReadyIn, "--key-id", d.key.ID), enable)
+		fix = d.fixWithRisk(risk, cliCommand("cancel-key-deletion", d.Target, "--key-id", d.key.ID), enable)
 	case strings.HasSuffix(d.replica.State, keystate.Disabled):
-		fix = d.command(risk, enable)
+		fix = d.fixWithRisk(risk, enable)
 	default:
 		state = "lacks key material"
 		fix = withRisk(risk, "import the same material into the replica, or if KMS generated it, wait for replication")
 	}
-	d.found(Fails, "replica-state", fix, "%s %s in %s", d.key.ID, state, d.ReadyIn)
+	d.found(Fails, "replica-state", fix, "%s %s in %s", d.key.ID, state, d.Target)
 }
 
 // checkAccess compares the authorization decisions of the two Regions.
 func (d *diagnosis) checkAccess() {
-	b, a, lacking := d.inSource, d.inTarget, d.lackingFacts()
-	deniedByKey := a.Reason == "no-key-policy" || (a.Reason == "explicit-deny" && a.Statement > 0)
+	source, target, lacking := d.inSource, d.inTarget, d.lackingFacts()
+	deniedByKey := target.Reason == "no-key-policy" || (target.Reason == "explicit-deny" && target.Statement > 0)
 	switch {
 	case lacking != "":
-		d.found(unknown, "missing-fact", "send such a request to "+d.ReadyIn+" to find out",
+		d.found(unknown, "missing-fact", "send such a request to "+d.Target+" to find out",
 			"the answer depends on %s, which the records lack", lacking)
-	case a.Allowed && a.AssumedIAM && a.NeedsIAM && !b.NeedsIAM && d.sourceKey != nil:
+	case target.Allowed && target.AssumedIAM && target.NeedsIAM && !source.NeedsIAM && d.sourceKey != nil:
 		// The logged success did not depend on IAM, so it does not show what the caller's policies allow.
-		d.foundKeySide(unknown, "; "+d.ReadyIn+" leaves it to IAM policies, which the records do not show")
-	case a.Allowed:
-	case !b.Allowed:
+		d.foundPolicyOrGrant(unknown, "; "+d.Target+" leaves it to IAM policies, which the records do not show")
+	case target.Allowed:
+	case !source.Allowed:
 		d.found(Fails, "fails-in-both", "if the caller still needs access, allow it in both Regions",
-			"%s is denied in %s (%s), and now in %s too", d.group.Caller, d.ReadyIn, a.Reason, d.Region)
-	case a.NeedsTags || a.NeedsAliases:
+			"%s is denied in %s (%s), and now in %s too", d.group.Caller, d.Target, target.Reason, d.Source)
+	case target.NeedsTags || target.NeedsAliases:
 		d.foundLabels()
-	case deniedByKey, a.Reason == "no-identity" && !b.NeedsIAM:
-		d.foundKeySide(Fails, "")
+	case deniedByKey, target.Reason == "no-identity" && !source.NeedsIAM:
+		d.foundPolicyOrGrant(Fails, "")
 	default:
-		fix := "allow kms:" + d.request.Permission + " on " + cmp.Or(d.requestIn(d.ReadyIn, d.Use).Key, "*")
-		fix += " under the same conditions as in " + d.Region
-		if a.Reason != "no-identity" {
-			fix += "; it is denied (" + strings.TrimSpace(a.Reason+" "+a.By) + ")"
+		fix := "allow kms:" + d.request.Permission + " on " + cmp.Or(d.requestIn(d.Target, d.Use).Key, "*")
+		fix += " under the same conditions as in " + d.Source
+		if target.Reason != "no-identity" {
+			fix += "; it is denied (" + strings.TrimSpace(target.Reason+" "+target.By) + ")"
 		}
-		d.found(Fails, "iam-policy", fix, "IAM policies allow %s only in %s", d.group.Caller, d.Region)
+		d.found(Fails, "iam-policy", fix, "IAM policies allow %s only in %s", d.group.Caller, d.Source)
 	}
 }
 
@@ -187,30 +187,31 @@ func (d *diagnosis) lackingFacts() string {
 	}
 	_, isService := serviceName(d.request.Principal)
 	switch {
-	case err != nil && !isService, d.group.ownersCopy && (!d.inSource.Allowed || mayBeNamed()):
+	case err != nil && !isService, d.group.crossAccountRecord && (!d.inSource.Allowed || mayBeNamed()):
 		return "the caller's ARN"
 	case d.incomplete:
 		return "the request's parameters"
 	case d.group.sessionPolicy && d.inTarget.Allowed:
 		return "the caller's session policy"
-	case d.implied():
+	case d.targetAllowsAsMuch():
 		return ""
 	}
 	missing := slices.Clone(d.inTarget.Missing)
 	for i, key := range missing {
 		if strings.HasPrefix(strings.ToLower(key), contextKey) {
-			missing[i] = fmt.Sprintf("the name of the service's resource in %s (%s)", d.ReadyIn, key)
+			missing[i] = fmt.Sprintf("the name of the service's resource in %s (%s)", d.Target, key)
 		}
 	}
 	return cmp.Or(strings.Join(missing, ", "), d.lackingServiceFact())
 }
 
-// implied reports whether the target allows the request for all unknown facts about the caller with which the source
-// does. Whether the caller's IAM policies allow it can be one of them.
-func (d *diagnosis) implied() bool {
-	b, a := &d.inSource, &d.inTarget
-	canCompare := b.Allowed && b.Cases != nil && a.Cases != nil
-	return canCompare && !mayLoseAccess(b.Cases, a.Cases) && !mayLoseAccess(b.CasesWithIAM, a.CasesWithIAM)
+// targetAllowsAsMuch reports whether the target allows the request for all unknown facts about the caller with which
+// the source does. Whether the caller's IAM policies allow it can be one of them.
+func (d *diagnosis) targetAllowsAsMuch() bool {
+	source, target := &d.inSource, &d.inTarget
+	canCompare := source.Allowed && source.Cases != nil && target.Cases != nil
+	return canCompare && !mayLoseAccess(source.Cases, target.Cases) &&
+		!mayLoseAccess(source.CasesWithIAM, target.CasesWithIAM)
 }
 
 // mayLoseAccess reports whether the same facts can lead to a case in which the source allows and one in which the
@@ -219,8 +220,8 @@ func mayLoseAccess(source, target []policy.Case) bool {
 	for _, s := range source {
 		for _, t := range target {
 			possible := s.MayAllow && t.MayDeny
-			for id, favorable := range s.Favorable {
-				other, decided := t.Favorable[id]
+			for id, favorable := range s.FavorsAllow {
+				other, decided := t.FavorsAllow[id]
 				possible = possible && (!decided || other == favorable)
 			}
 			if possible {
@@ -231,26 +232,26 @@ func mayLoseAccess(source, target []policy.Case) bool {
 	return false
 }
 
-// foundKeySide reports the grant or key policy that allows the caller only in the source Region.
-func (d *diagnosis) foundKeySide(result, suffix string) {
+// foundPolicyOrGrant reports the grant or key policy that allows the caller only in the source Region.
+func (d *diagnosis) foundPolicyOrGrant(result, suffix string) {
 	fix := "allow the caller in the replica's policy, or share the replica with it through AWS RAM"
 	grants := d.sourceKey.GrantList
 	grant := slices.IndexFunc(grants, func(g kmsapi.GrantListEntry) bool { return *g.GrantId == d.inSource.Grant })
 	switch {
 	case d.inTarget.Reason == "explicit-deny":
-		fix = withRisk("a narrower Deny can also admit callers that "+d.Region+" denies",
+		fix = withRisk("a narrower Deny can also admit callers that "+d.Source+" denies",
 			"change this statement of the replica's policy: "+statement(d.replica.Policy, d.inTarget.Statement))
 	case grant >= 0:
 		g := grants[grant]
-		if d.group.auxiliary() && d.forService && g.Constraints != nil {
+		if d.group.isGrantOrService() && d.viaService && g.Constraints != nil {
 			result = unknown // a service gets such a grant for each resource, once that is created
 		}
-		d.found(result, "grant", d.grantFix(g), "a grant allows %s only in %s%s", grantee(g), d.Region, suffix)
+		d.found(result, "grant", d.grantFix(g), "a grant allows %s only in %s%s", grantee(g), d.Source, suffix)
 		return
 	case d.inSource.Statement > 0:
 		text := statement(d.replicaPolicy(), d.inSource.Statement)
-		if d.movesContext {
-			text = strings.ReplaceAll(text, ":"+d.Region+":", ":"+d.ReadyIn+":")
+		if d.contextRewritten {
+			text = strings.ReplaceAll(text, ":"+d.Source+":", ":"+d.Target+":")
 		}
 		text = strings.ReplaceAll(text, `"PRIMARY"`, `"REPLICA"`)
 		callers := everyone
@@ -259,7 +260,7 @@ func (d *diagnosis) foundKeySide(result, suffix string) {
 		}
 		fix = withRisk(d.riskOfAllowing(callers), "add to the replica's policy: "+text)
 	}
-	d.found(result, "key-policy", fix, "the policy of %s allows this only in %s%s", d.key.ID, d.Region, suffix)
+	d.found(result, "key-policy", fix, "the policy of %s allows this only in %s%s", d.key.ID, d.Source, suffix)
 }
 
 // foundLabels reports the tags and aliases that policies test and that differ between the Regions.
@@ -274,21 +275,21 @@ func (d *diagnosis) foundLabels() {
 		if !d.inTarget.NeedsTags || !tested || (value == other && inSource == inTarget) {
 			continue
 		}
-		edit := cliCommand("untag-resource", d.ReadyIn, "--key-id", id, "--tag-keys", jsonText([]string{name}))
+		edit := cliCommand("untag-resource", d.Target, "--key-id", id, "--tag-keys", jsonText([]string{name}))
 		if inSource {
 			tag.TagValue = &value
-			edit = cliCommand("tag-resource", d.ReadyIn, "--key-id", id, "--tags", jsonText([]kmsapi.Tag{tag}))
+			edit = cliCommand("tag-resource", d.Target, "--key-id", id, "--tags", jsonText([]kmsapi.Tag{tag}))
 		}
 		tester := "IAM policies test"
 		if strings.Contains(strings.ToLower(d.replica.Policy), strings.ToLower("aws:ResourceTag/"+name)) {
 			tester = "the key policy tests"
 		}
-		fix := d.command(risk, edit)
-		d.found(Fails, "tag", fix, "%s the tag %q of %s, which differs in %s", tester, name, id, d.ReadyIn)
+		fix := d.fixWithRisk(risk, edit)
+		d.found(Fails, "tag", fix, "%s the tag %q of %s, which differs in %s", tester, name, id, d.Target)
 	}
 	if d.inTarget.NeedsAliases {
 		fix := withRisk(risk, "give the replica the same aliases: "+strings.Join(d.sourceKey.Aliases, ", "))
-		d.found(Fails, "alias", fix, "IAM policies test the aliases of %s, which differ in %s", id, d.ReadyIn)
+		d.found(Fails, "alias", fix, "IAM policies test the aliases of %s, which differ in %s", id, d.Target)
 	}
 }
 

@@ -74,8 +74,8 @@ func TestLoggedSuccessStandsInForIAM(t *testing.T) {
 		f.expect(r, "works", fmt.Sprintf("  %s\n    kms:Decrypt on %s\n    kms:Encrypt on %[2]s\n", appRole, keyARN(west, id)))
 
 		r = f.check(trailRecord("Encrypt", f.keyWith(delegate, direct)))
-		if f.expect(r, "works"); len(r.IAM) > 0 {
-			t.Errorf("the replica's policy needs no IAM policy, but the report lists %v", r.IAM)
+		if f.expect(r, "works"); len(r.RequiredIAM) > 0 {
+			t.Errorf("the replica's policy needs no IAM policy, but the report lists %v", r.RequiredIAM)
 		}
 		f.expect(f.check(trailRecord("Encrypt", f.keyWith(delegate, nil))), "fails key-policy")
 		f.expect(f.check(trailRecord("Encrypt", f.keyWith(nil, nil))), "fails fails-in-both")
@@ -348,7 +348,7 @@ func TestSuccessShowsFactsAboutTheCaller(t *testing.T) {
 			"compared with Region":  {[]object{homeRegion}, []object{homeRegion}, false, false},
 		} {
 			r := f.check(trailRecord("Encrypt", f.keyWith(c.east, c.west)))
-			if want := map[bool]string{true: Works, false: unknown}[c.works]; r.Result != want || (len(r.IAM) > 0) != c.iam {
+			if want := map[bool]string{true: Works, false: unknown}[c.works]; r.Result != want || (len(r.RequiredIAM) > 0) != c.iam {
 				t.Errorf("%s: want %s, and IAM %t:\n%s", name, want, c.iam, r.Text(0))
 			}
 		}

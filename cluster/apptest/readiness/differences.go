@@ -19,7 +19,7 @@ func (c *check) differences(key, replica *regionalKey) (list []string) {
 		return []string{err.Error()}
 	}
 	if replica == nil {
-		return []string{"no replica in " + c.ReadyIn}
+		return []string{"no replica in " + c.Target}
 	}
 	regions := map[string][]string{} // by property
 	for _, k := range []*regionalKey{key, replica} {
@@ -38,7 +38,7 @@ func (c *check) differences(key, replica *regionalKey) (list []string) {
 			list = append(list, property+" only in "+in[0])
 		}
 	}
-	if !maps.Equal(key.effects(c.ReadyIn, everyone), replica.effects(c.Region, everyone)) {
+	if !maps.Equal(key.effects(c.Target, everyone), replica.effects(c.Source, everyone)) {
 		list = append(list, "the key policies differ")
 	}
 	return list

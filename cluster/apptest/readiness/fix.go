@@ -27,7 +27,7 @@ func (d *diagnosis) plannedReplica() *regionalKey {
 		return d.replica
 	}
 	replica := &regionalKey{OwnState: &adminapi.OwnState{Policy: d.replicaPolicy()}, key: d.key}
-	replica.key.Region, replica.tags = d.ReadyIn, tagValues(d.replicaTags())
+	replica.key.Region, replica.tags = d.Target, tagValues(d.replicaTags())
 	return replica
 }
 
@@ -40,10 +40,10 @@ func (d *diagnosis) riskOfAllowing(callers principalSet) string {
 		return risk
 	}
 	replica := d.plannedReplica()
-	if !includes(replica.effects(d.Region, callers), d.sourceKey.effects(d.ReadyIn, callers), true) {
-		risk = "the replica's policy lacks a Deny of the key's policy in " + d.Region
+	if !includes(replica.effects(d.Source, callers), d.sourceKey.effects(d.Target, callers), true) {
+		risk = "the replica's policy lacks a Deny of the key's policy in " + d.Source
 	} else if name := d.regionalTest(replica, callers); name != "" {
-		risk = "a policy tests " + name + ", which can have another result in " + d.ReadyIn
+		risk = "a policy tests " + name + ", which can have another result in " + d.Target
 	}
 	d.sourceKey.allowingRisks[id] = risk
 	return risk
@@ -56,8 +56,8 @@ func (d *diagnosis) riskOfEnabling() string {
 		return *d.sourceKey.enablingRisk
 	}
 	replica := d.plannedReplica()
-	risk := "the replica's policy or grants allow more than those in " + d.Region
-	own, other := d.sourceKey.effects(d.ReadyIn, everyone), replica.effects(d.Region, everyone)
+	risk := "the replica's policy or grants allow more than those in " + d.Source
+	own, other := d.sourceKey.effects(d.Target, everyone), replica.effects(d.Source, everyone)
 	if includes(own, other, false) && includes(grantSet(d.sourceKey), grantSet(replica), false) {
 		risk = d.riskOfAllowing(d.admitted(replica))
 	}
@@ -89,9 +89,9 @@ func grantSet(k *regionalKey) map[string]bool {
 func (d *diagnosis) regionalTest(replica *regionalKey, callers principalSet) string {
 	var tests []policy.Condition
 	for _, t := range testsOf(slices.Concat(d.sourceKey.statementsFor(callers), replica.statementsFor(callers))) {
-		if d.probes(t, d.Region) != nil {
+		if d.probes(t, d.Source) != nil {
 			t.Values = slices.DeleteFunc(slices.Clone(t.Values), func(v string) bool {
-				return swapRegions(jsonText(v), d.Region, d.ReadyIn) != jsonText(v)
+				return swapRegions(jsonText(v), d.Source, d.Target) != jsonText(v)
 			})
 		}
 		tests = append(tests, t)
@@ -121,10 +121,10 @@ var policyVariable = regexp.MustCompile(`\$\{.*?}`)
 
 // dependsOnRegion reports whether a test can have different results in the two Regions.
 func (d *diagnosis) dependsOnRegion(c policy.Condition) bool {
-	source, target := d.probes(c, d.Region), d.probes(c, d.ReadyIn)
+	source, target := d.probes(c, d.Source), d.probes(c, d.Target)
 	if source == nil {
 		values := jsonText(c.Values)
-		return strings.Contains(values, d.Region) || strings.Contains(values, d.ReadyIn)
+		return strings.Contains(values, d.Source) || strings.Contains(values, d.Target)
 	}
 	for _, value := range c.Values { // a variable can match nothing, as below, or anything
 		widened := c
@@ -147,7 +147,7 @@ func (d *diagnosis) dependsOnRegion(c policy.Condition) bool {
 func (d *diagnosis) probes(c policy.Condition, region string) (values []string) {
 	switch strings.ToLower(c.Key) {
 	case "": // the resource
-		return []string{moveARN(d.ARN, d.Region, region)}
+		return []string{moveARN(d.ARN, d.Source, region)}
 	case "aws:requestedregion":
 		return []string{region}
 	case "kms:viaservice":
@@ -174,8 +174,8 @@ func cliCommand(operation, region string, args ...string) string {
 	return shellquote.Join(words...)
 }
 
-// command returns calls as a command if there is no risk, and otherwise as a description.
-func (d *diagnosis) command(risk string, calls ...string) string {
+// fixWithRisk returns calls as a command if there is no risk, and otherwise as a description.
+func (d *diagnosis) fixWithRisk(risk string, calls ...string) string {
 	if risk != "" {
 		return withRisk(risk, "use "+strings.Join(calls, ", then "))
 	}
@@ -194,7 +194,7 @@ func withRisk(risk, edit string) string {
 }
 
 func (d *diagnosis) replicaPolicy() string {
-	return swapRegions(jsonText(json.RawMessage(d.sourceKey.Policy)), d.Region, d.ReadyIn)
+	return swapRegions(jsonText(json.RawMessage(d.sourceKey.Policy)), d.Source, d.Target)
 }
 
 // replicaTags returns the key's tags without those that only AWS can set.
@@ -205,7 +205,7 @@ func (d *diagnosis) replicaTags() []kmsapi.Tag {
 
 // replicateFix creates a replica with the key's policy and tags. It would otherwise get the default policy.
 func (d *diagnosis) replicateFix() string {
-	args := []string{"--key-id", d.key.ID, "--replica-region", d.ReadyIn, "--policy", d.replicaPolicy()}
+	args := []string{"--key-id", d.key.ID, "--replica-region", d.Target, "--policy", d.replicaPolicy()}
 	if tags := d.replicaTags(); len(tags) > 0 {
 		args = append(args, "--tags", jsonText(tags))
 	}
@@ -213,13 +213,13 @@ func (d *diagnosis) replicateFix() string {
 	if risk == "" && strings.Contains(d.sourceKey.Policy, keyscan.DeletedAccount+":user/deleted-") {
 		risk = "the policy names a deleted principal, and KMS rejects it until you remove that"
 	}
-	return d.command(risk, cliCommand("replicate-key", d.sourceKey.primary, args...))
+	return d.fixWithRisk(risk, cliCommand("replicate-key", d.sourceKey.primary, args...))
 }
 
 // grantFix copies a grant to the replica. Its name and retiring principal let its owner find and retire it.
 func (d *diagnosis) grantFix(g kmsapi.GrantListEntry) string {
 	if d.namesLostResource(g) {
-		return "this grant names a lost resource: create one in " + d.ReadyIn + " with a grant of its own"
+		return "this grant names a lost resource: create one in " + d.Target + " with a grant of its own"
 	}
 	args := append([]string{"--key-id", d.key.ID}, grantArgs(g)...)
 	if g.GranteeServicePrincipal != nil {
@@ -238,11 +238,11 @@ func (d *diagnosis) grantFix(g kmsapi.GrantListEntry) string {
 			args[i] = d.moveService(arg)
 		}
 	}
-	create := cliCommand("create-grant", d.ReadyIn, args...)
-	if d.movesContext && strings.Contains(jsonText(g.Constraints), ":"+d.Region+":") {
-		risk := "the grant is for a resource in " + d.ReadyIn + ", and the service creates one when you deploy that"
-		moved := strings.NewReplacer(":"+d.Region+":", ":"+d.ReadyIn+":", "."+d.Region+".", "."+d.ReadyIn+".")
-		return d.command(risk, moved.Replace(create))
+	create := cliCommand("create-grant", d.Target, args...)
+	if d.contextRewritten && strings.Contains(jsonText(g.Constraints), ":"+d.Source+":") {
+		risk := "the grant is for a resource in " + d.Target + ", and the service creates one when you deploy that"
+		moved := strings.NewReplacer(":"+d.Source+":", ":"+d.Target+":", "."+d.Source+".", "."+d.Target+".")
+		return d.fixWithRisk(risk, moved.Replace(create))
 	}
-	return d.command(d.riskOfAllowing(principalSet{parsePrincipal(grantee(g))}), create)
+	return d.fixWithRisk(d.riskOfAllowing(principalSet{parsePrincipal(grantee(g))}), create)
 }

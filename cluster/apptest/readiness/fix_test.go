@@ -116,7 +116,7 @@ func TestRiskyFixesAreDescribed(t *testing.T) {
 }
 
 func TestViaServiceInChina(t *testing.T) {
-	d := &diagnosis{check: newCheck(nil, Options{Region: "cn-north-1", ReadyIn: "cn-northwest-1"})}
+	d := &diagnosis{check: newCheck(nil, Options{Source: "cn-north-1", Target: "cn-northwest-1"})}
 	for hosts, want := range map[string]bool{
 		"s3.cn-north-1.amazonaws.com.cn":                                    true,
 		"s3.cn-north-?.amazonaws.com.cn":                                    true,

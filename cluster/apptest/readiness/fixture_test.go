@@ -123,7 +123,7 @@ func keyARN(region, id string) string { return "arn:aws:kms:" + region + ":" + o
 // run checks the audit log or, if path is set, CloudTrail files.
 func (f *fixture) run(path string) (*Report, error) {
 	time.Sleep(time.Second) // virtual time, in which the audit log is written
-	o := Options{Region: east, ReadyIn: west, External: path != "", Key: f.key, AssumeIAM: true, Note: f.t.Logf}
+	o := Options{Source: east, Target: west, External: path != "", Key: f.key, AssumeIAM: true, Note: f.t.Logf}
 	return Run(f.t.Context(), controlapi.Inspect(f.Client()), o, path)
 }
 

@@ -39,7 +39,7 @@ func (c *check) add(r *record) {
 	fromClient := r.EventSource == kmsSource && r.UserAgent != adminapi.OperatorAgent // seeding is audited too
 	// A network activity record repeats a request, as its VPC endpoint saw it.
 	duplicate := r.EventType == "AwsVpceEvent" || r.EventCategory == "NetworkActivity"
-	if !ok || !fromClient || duplicate || r.AWSRegion != c.Region || r.ErrorCode != "" {
+	if !ok || !fromClient || duplicate || r.AWSRegion != c.Source || r.ErrorCode != "" {
 		return
 	}
 	g, id := c.newGroup(r)
@@ -53,7 +53,7 @@ func (c *check) add(r *record) {
 	usesKey := op.Kind == kmsapi.DataPlane ||
 		slices.Contains([]string{"DescribeKey", "GetPublicKey", "CreateGrant"}, op.Name)
 	if !usesKey {
-		isCopy := g.ownersCopy && !c.External // the audit log has the caller's record too
+		isCopy := g.crossAccountRecord && !c.External // the audit log has the caller's record too
 		if !isCopy && (g.Keys[0].ARN != "" || g.Keys[0].Name != "") {
 			c.OtherOperations[op.Name]++
 		}
@@ -63,14 +63,14 @@ func (c *check) add(r *record) {
 	switch {
 	case c.groups[id] != nil:
 		c.groups[id].Requests++
-	case g.auxiliary() && c.auxiliary == maxAuxiliaryGroups:
+	case g.isGrantOrService() && c.auxiliary == maxAuxiliaryGroups:
 		c.Requests[notCounted]++
-	case !g.auxiliary() && len(c.groups)-c.auxiliary == maxGroups:
+	case !g.isGrantOrService() && len(c.groups)-c.auxiliary == maxGroups:
 		c.Requests[unknown]++
 	default:
 		c.groups[id] = g
 		c.Groups = append(c.Groups, g)
-		if g.auxiliary() {
+		if g.isGrantOrService() {
 			c.auxiliary++
 		}
 	}
@@ -99,7 +99,7 @@ func (c *check) newGroup(r *record) (g *Group, signature string) {
 	case strings.Contains(who.ARN, ":assumed-role/") && named == "": // no policy or grant names the session
 		g.Caller = cmp.Or(who.SessionContext.SessionIssuer.ARN, who.ARN)
 	case r.OwnersCopy():
-		g.Caller, g.ownersCopy = g.callerID+" of account "+who.AccountID, true
+		g.Caller, g.crossAccountRecord = g.callerID+" of account "+who.AccountID, true
 	}
 	g.sessionPolicy = r.Meridian.SessionPolicy || (who.Type == "FederatedUser" && !c.External)
 	g.byService = who.Type == "AWSService" || isServiceLinked(r) || g.Via == g.Caller
@@ -115,7 +115,7 @@ func (c *check) newGroup(r *record) (g *Group, signature string) {
 		}
 		u := c.newUse(q)
 		// The Lambda runtime decrypts a function's variables as the function's role, without invokedBy.
-		u.forService = g.byService || g.Via != "" || q.Context["aws:lambda:FunctionArn"] != ""
+		u.viaService = g.byService || g.Via != "" || q.Context["aws:lambda:FunctionArn"] != ""
 		g.Keys = append(g.Keys, u)
 	}
 	if len(g.Keys) == 2 { // an alias may have moved since
@@ -127,7 +127,7 @@ func (c *check) newGroup(r *record) (g *Group, signature string) {
 	parts := []string{g.Caller, g.Via, g.Operation, g.Reason, strconv.FormatBool(g.sessionPolicy)}
 	for _, u := range g.Keys {
 		parts = append(parts, u.Name, u.ARN, strconv.FormatBool(u.lacksMaterial), strconv.FormatBool(u.incomplete))
-		parts = append(parts, u.request.ViaService, strconv.FormatBool(u.forService))
+		parts = append(parts, u.request.ViaService, strconv.FormatBool(u.viaService))
 		if g.Result != "" {
 			clear(u.Context)
 			continue
@@ -135,7 +135,7 @@ func (c *check) newGroup(r *record) (g *Group, signature string) {
 		parts = append(parts, c.keepTested(u)...)
 		if u.request.NewGrant != nil {
 			parts = append(parts, c.grantClasses(u.request.NewGrant)...)
-			parts = append(parts, c.grantClasses(c.moveGrant(*u.request.NewGrant, u.forService))...)
+			parts = append(parts, c.grantClasses(c.moveGrant(*u.request.NewGrant, u.viaService))...)
 		}
 	}
 	return g, jsonText(parts)
@@ -192,7 +192,7 @@ func (c *check) retired(key arn.Key) bool {
 		isDeleted := strings.Contains(k.State, "Delet") // or pending deletion
 		return isDeleted || strings.HasSuffix(k.State, keystate.Disabled)
 	}
-	return !c.maybeOmitted && c.known[key.Account]
+	return !c.maybeOmitted && c.knownIDs[key.Account]
 }
 
 // exclude returns the result and the reason for requests that are not evaluated, or empty strings.
@@ -208,10 +208,10 @@ func (c *check) exclude(r *record, g *Group) (result, reason string) {
 		switch k := c.source.find(u.key); {
 		case isManaged(u.alias), k != nil && slices.ContainsFunc(k.Aliases, isManaged):
 			return notCounted, "AWS managed key"
-		case c.External && !c.known[u.key.Account] && !c.known[u.key.ID] && !c.known[r.UserIdentity.AccountID]:
+		case c.External && !c.knownIDs[u.key.Account] && !c.knownIDs[u.key.ID] && !c.knownIDs[r.UserIdentity.AccountID]:
 			return notCounted, "caller and key of other accounts" // as in an organization's trail
 		case u.ARN == "":
-		case u.forService && !arn.IsMultiRegion(u.key.ID): // the service's resources elsewhere have their own keys
+		case u.viaService && !arn.IsMultiRegion(u.key.ID): // the service's resources elsewhere have their own keys
 			return notCounted, servicesSingleRegion
 		case c.retired(u.key):
 			return keyRetired, "key since disabled or deleted"
@@ -236,10 +236,10 @@ func (c *check) keepTested(u *Use) (parts []string) {
 	}
 	for _, name := range slices.Sorted(maps.Keys(u.Context)) {
 		class, valueTested := c.classes.Class(contextKey+name, u.Context[name])
-		if moved := c.moveValue(name, u.Context[name]); u.forService && moved != u.Context[name] {
+		if moved := c.moveValue(name, u.Context[name]); u.viaService && moved != u.Context[name] {
 			movedClass, _ := c.classes.Class(contextKey+name, moved)
 			class += "\x00moved " + movedClass
-			u.movesContext = u.movesContext || !lostResource.MatchString(name)
+			u.contextRewritten = u.contextRewritten || !lostResource.MatchString(name)
 		}
 		nameClass, nameTested := c.classes.Class(contextNamesKey, name)
 		switch {

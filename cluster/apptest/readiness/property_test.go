@@ -173,7 +173,7 @@ func (a *randomAccount) identity() object {
 }
 
 func (a *randomAccount) signIn() {
-	file := a.Client().File
+	file := a.Client().Layout
 	gateway := "http://" + file.Addr(file.Port)
 	add := func(name, id, secret, token string) {
 		key := credentials.NewStaticCredentialsProvider(id, secret, token)

@@ -24,17 +24,17 @@ const (
 // Report is the result of [Run].
 type Report struct {
 	Options
-	Result   string              `json:"result"`
-	Records  int                 `json:"records"` // all that were read
-	From     string              `json:"from"`    // the times of the first and the last request
-	To       string              `json:"to"`
-	Requests map[string]int      `json:"requests"` // by result
-	Findings []*Finding          `json:"findings"`
-	Groups   []*Group            `json:"groups"`
-	ARNs     map[string][]string `json:"arns"`     // the target's ARN for each one that clients send
-	IAM      map[string][]string `json:"iam"`      // by caller, what its IAM policies must allow
-	Warnings map[string][]string `json:"warnings"` // the differences of the multi-Region keys that no result covers
-	Notes    []string            `json:"notes"`
+	Result      string              `json:"result"`
+	Records     int                 `json:"records"` // all that were read
+	From        string              `json:"from"`    // the times of the first and the last request
+	To          string              `json:"to"`
+	Requests    map[string]int      `json:"requests"` // by result
+	Findings    []*Finding          `json:"findings"`
+	Groups      []*Group            `json:"groups"`
+	TargetARNs  map[string][]string `json:"arns"`     // the target's ARN for each one that clients send
+	RequiredIAM map[string][]string `json:"iam"`      // by caller, what its IAM policies must allow
+	Warnings    map[string][]string `json:"warnings"` // the differences of the multi-Region keys that no result covers
+	Notes       []string            `json:"notes"`
 
 	Totals      Totals        `json:"totals"`
 	Assumptions []*Assumption `json:"assumptions"`
@@ -69,16 +69,16 @@ type Group struct {
 	Result    string `json:"result"`
 	Reason    string `json:"reason,omitempty"` // why the requests are not evaluated
 
-	callerID      string // unique ID of the user or role
-	ownersCopy    bool   // the key owner's record of a cross-account request, which lacks the caller's ARN
-	sessionPolicy bool
-	byService     bool // the caller is a service or its service-linked role
-	premises      []premise
+	callerID           string // unique ID of the user or role
+	crossAccountRecord bool   // the key owner's record of a cross-account request, which lacks the caller's ARN
+	sessionPolicy      bool
+	byService          bool // the caller is a service or its service-linked role
+	premises           []premise
 }
 
-// auxiliary reports whether the requests are CreateGrant or a service's own. Their records often lack facts that
+// isGrantOrService reports whether the requests are CreateGrant or a service's own. Their records often lack facts that
 // nobody can supply, so an obstacle counts only if it provably exists in the target Region alone.
-func (g *Group) auxiliary() bool { return g.byService || g.Operation == "CreateGrant" }
+func (g *Group) isGrantOrService() bool { return g.byService || g.Operation == "CreateGrant" }
 
 // A Use is the part of a request that concerns one key.
 type Use struct {
@@ -86,14 +86,14 @@ type Use struct {
 	ARN     string            `json:"arn,omitempty"`
 	Context map[string]string `json:"context,omitempty"` // one request's values for the pairs that are tested
 
-	key           arn.Key
-	alias         string
-	request       region.RecordedRequest // without the fields that depend on the Region
-	predictions   []region.Prediction    // of the source and the target
-	lacksMaterial bool                   // the target lacks the ciphertext's key material
-	incomplete    bool                   // the record lacks the request's parameters
-	forService    bool                   // a service sent it, and would name its resource in the target Region
-	movesContext  bool                   // that changes the encryption context
+	key              arn.Key
+	alias            string
+	request          region.RecordedRequest // without the fields that depend on the Region
+	predictions      []region.Prediction    // of the source and the target
+	lacksMaterial    bool                   // the target lacks the ciphertext's key material
+	incomplete       bool                   // the record lacks the request's parameters
+	viaService       bool                   // a service sent it, and would name its resource in the target Region
+	contextRewritten bool                   // that changes the encryption context
 }
 
 // summarize diagnoses the groups and completes the report.
@@ -112,7 +112,7 @@ func (c *check) summarize() {
 			case u.predictions != nil:
 				g.Result = cmp.Or(g.Result, Works)
 				(&diagnosis{check: c, Use: u, group: g}).run()
-				used[u.key] = used[u.key] || !g.auxiliary()
+				used[u.key] = used[u.key] || !g.isGrantOrService()
 				inDoubt[u.key] = inDoubt[u.key] || g.Result == notCounted
 			case g.Reason == servicesOwn && g.Operation != "DescribeKey":
 				inDoubt[u.key] = true
@@ -138,7 +138,8 @@ func (c *check) summarize() {
 		}
 	}
 	// Auxiliary requests can fail the check, but cannot pass it: the log may lack the clients' requests.
-	clientWorks := slices.ContainsFunc(c.Groups, func(g *Group) bool { return g.Result == Works && !g.auxiliary() })
+	worksForClient := func(g *Group) bool { return g.Result == Works && !g.isGrantOrService() }
+	clientWorks := slices.ContainsFunc(c.Groups, worksForClient)
 	switch {
 	case c.Requests[Fails] > 0:
 		c.Result = Fails
@@ -183,10 +184,10 @@ func (r *Report) Text(limit int) string {
 		}))
 	}
 	if n := r.Requests; n[Works]+n[Fails]+n[unknown] == 0 {
-		line("nothing to evaluate in %s: no client has used a key in %s", view.Count(r.Records, "record"), r.Region)
+		line("nothing to evaluate in %s: no client has used a key in %s", view.Count(r.Records, "record"), r.Source)
 	} else {
-		line("%s in %s, %s to %s", view.Count(n[Works]+n[Fails]+n[unknown], "request"), r.Region, r.From, r.To)
-		line("in %s: %d would work, %d would fail, %d unknown", r.ReadyIn, n[Works], n[Fails], n[unknown])
+		line("%s in %s, %s to %s", view.Count(n[Works]+n[Fails]+n[unknown], "request"), r.Source, r.From, r.To)
+		line("in %s: %d would work, %d would fail, %d unknown", r.Target, n[Works], n[Fails], n[unknown])
 	}
 	if n := r.Totals; n != (Totals{}) {
 		line("of all requests: %d proved, %d assumed, %d failing, %d unknown, %d not evaluated",
@@ -203,7 +204,7 @@ func (r *Report) Text(limit int) string {
 	}
 	for _, a := range r.Assumptions[:shown(len(r.Assumptions))] {
 		line("\nassumed (%s): %s", view.Count(a.Requests, "request"), a.Message)
-		if a.Name == undecided {
+		if a.Name == unproved {
 			table(a.Groups)
 		}
 	}
@@ -225,8 +226,8 @@ func (r *Report) Text(limit int) string {
 			}
 		}
 	}
-	section("clients must replace these ARNs", r.ARNs)
-	section("check that each caller's IAM policies allow", r.IAM)
+	section("clients must replace these ARNs", r.TargetARNs)
+	section("check that each caller's IAM policies allow", r.RequiredIAM)
 	section("warning: multi-Region keys differ in ways that the evaluated requests may not show", r.Warnings)
 	for _, note := range r.Notes[:shown(len(r.Notes))] {
 		line("note: %s", note)

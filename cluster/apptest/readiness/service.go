@@ -48,7 +48,7 @@ func (c *check) principalInSource(u *Use) string {
 	if _, isService := serviceName(recorded); !isService {
 		return recorded
 	}
-	k, other := c.source.find(u.key), otherSpelling(recorded, c.Region)
+	k, other := c.source.find(u.key), otherSpelling(recorded, c.Source)
 	if !k.names(recorded) && k.names(other) {
 		return other
 	}
@@ -57,7 +57,7 @@ func (c *check) principalInSource(u *Use) string {
 
 // moveService replaces the source Region in a service principal.
 func (c *check) moveService(principal string) string {
-	return strings.Replace(principal, "."+c.Region+".amazonaws.", "."+c.ReadyIn+".amazonaws.", 1)
+	return strings.Replace(principal, "."+c.Source+".amazonaws.", "."+c.Target+".amazonaws.", 1)
 }
 
 // moveARN replaces the Region in a value that is an ARN.
@@ -82,7 +82,7 @@ func (c *check) moveValue(name, value string) string {
 	if lostResource.MatchString(name) {
 		return resourceName.ReplaceAllString(value, "${1}\uFFFD")
 	}
-	return moveARN(value, c.Region, c.ReadyIn)
+	return moveARN(value, c.Source, c.Target)
 }
 
 func (c *check) moveContext(context map[string]string) map[string]string {
@@ -97,9 +97,9 @@ func (c *check) moveContext(context map[string]string) map[string]string {
 func (c *check) moveRequest(r *region.RecordedRequest, u *Use) {
 	r.Principal = c.moveService(r.Principal)
 	if r.NewGrant != nil {
-		r.NewGrant = c.moveGrant(*r.NewGrant, u.forService)
+		r.NewGrant = c.moveGrant(*r.NewGrant, u.viaService)
 	}
-	if !u.forService {
+	if !u.viaService {
 		return
 	}
 	r.Context = c.moveContext(u.Context)
@@ -137,7 +137,7 @@ func (c *check) moveGrant(r kmsapi.CreateGrantRequest, forService bool) *kmsapi.
 		r.Constraints = &kmsapi.GrantConstraints{
 			EncryptionContextEquals: c.moveContext(old.EncryptionContextEquals),
 			EncryptionContextSubset: c.moveContext(old.EncryptionContextSubset),
-			SourceArn:               new(moveARN(text(old.SourceArn), c.Region, c.ReadyIn)),
+			SourceArn:               new(moveARN(text(old.SourceArn), c.Source, c.Target)),
 		}
 	}
 	return &r
@@ -155,7 +155,7 @@ func constrainedPairs(c *kmsapi.GrantConstraints) map[string]string {
 // namesLostResource reports whether a grant is limited to a resource of the kind that the use has lost.
 func (u *Use) namesLostResource(g kmsapi.GrantListEntry) bool {
 	for name := range constrainedPairs(g.Constraints) {
-		if u.forService && lostResource.MatchString(name) && u.Context[name] != "" {
+		if u.viaService && lostResource.MatchString(name) && u.Context[name] != "" {
 			return true
 		}
 	}
@@ -165,12 +165,12 @@ func (u *Use) namesLostResource(g kmsapi.GrantListEntry) bool {
 // lackingServiceFact names an unknown fact about a service's request with which the target Region might allow what
 // it has denied, or returns "". Predictions report only the facts that conditions test.
 func (d *diagnosis) lackingServiceFact() string {
-	if !d.forService || d.replica == nil || d.inTarget.Allowed || d.inTarget.Reason == "explicit-deny" {
+	if !d.viaService || d.replica == nil || d.inTarget.Allowed || d.inTarget.Reason == "explicit-deny" {
 		return ""
 	}
 	caller := d.moveService(d.principalInSource(d.Use))
 	_, isService := serviceName(caller)
-	if other := otherSpelling(caller, d.ReadyIn); isService && d.replica.names(other) && !d.replica.names(caller) {
+	if other := otherSpelling(caller, d.Target); isService && d.replica.names(other) && !d.replica.names(caller) {
 		return "whether the service also acts as " + other
 	}
 	for _, g := range d.replica.GrantList {
@@ -180,7 +180,7 @@ func (d *diagnosis) lackingServiceFact() string {
 		}
 		namesSource := isService && g.Constraints != nil && g.Constraints.SourceArn != nil
 		if namesSource || d.namesLostResource(g) {
-			return "the name of the service's resource in " + d.ReadyIn
+			return "the name of the service's resource in " + d.Target
 		}
 	}
 	return ""

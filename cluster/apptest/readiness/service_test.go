@@ -126,7 +126,7 @@ func TestOnlyCloudTrailLacksFactsOfAService(t *testing.T) {
 		if err := json.Unmarshal([]byte(jsonText(c.record)), &r); err != nil {
 			t.Fatal(err)
 		}
-		g, _ := newCheck(nil, Options{Region: east, ReadyIn: west, External: c.external}).newGroup(&r)
+		g, _ := newCheck(nil, Options{Source: east, Target: west, External: c.external}).newGroup(&r)
 		for _, key := range []string{"kms:calleraccount", "kms:viaservice"} {
 			value, listed := g.Keys[0].request.Facts[key]
 			if got := listed && value == ""; got != c.unknown {
@@ -200,7 +200,7 @@ func TestEveryRequestIsCountedOnce(t *testing.T) {
 			names = append(names, a.Name)
 		}
 		slices.Sort(names)
-		if want := []string{"arn", "iam", "source-ip", undecided}; !slices.Equal(names, want) {
+		if want := []string{"arn", "iam", "source-ip", unproved}; !slices.Equal(names, want) {
 			t.Errorf("got the assumptions %v, want %v", names, want)
 		}
 	})

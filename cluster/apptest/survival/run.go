@@ -335,7 +335,8 @@ func (r *run) checkRecording(ctx context.Context) string {
 		return ""
 	}
 	r.report.recordedFaults = checkreport.NewRequests(h).Faults()
-	r.report.Checkers = clients.Join(clients.All(h, clients.Options{Search: checkerTimeout}), r.report.Checkers...)
+	verdicts := clients.CheckAll(h, clients.Options{SearchTimeout: checkerTimeout})
+	r.report.Checkers = clients.Join(verdicts, r.report.Checkers...)
 	return r.recordingFile()
 }
 

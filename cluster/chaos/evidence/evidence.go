@@ -78,7 +78,7 @@ func (f *Files) SaveLogs(c *client.Client) {
 		return
 	}
 	dir := f.Recording + logsSuffix
-	if err := nodelog.Save(c.Dir, c.File.LocalNodes(), dir); err != nil {
+	if err := nodelog.Save(c.Dir, c.Layout.LocalNodes(), dir); err != nil {
 		f.Problems = append(f.Problems, fmt.Errorf("cannot copy every log: %w", err))
 	}
 	f.Saved = append(f.Saved, report.Fact{Name: "logs", Value: dir})

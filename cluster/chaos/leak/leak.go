@@ -65,7 +65,7 @@ func (c Canary) Seed(ctx context.Context, to *client.Client) error {
 // applies a generated seed file with two keys whose material is a canary, one imported and one replicated
 // to every Region. It then encrypts and decrypts a canary plaintext with each.
 func (c Canary) createAndUse(ctx context.Context, to *client.Client) error {
-	regions := to.File.Names()
+	regions := to.Layout.Names()
 	const multiRegionID, singleRegionID = true, false
 	multiRegion := arn.NewKeyID(uuid.New(), multiRegionID)
 	imported := arn.NewKeyID(uuid.New(), singleRegionID)

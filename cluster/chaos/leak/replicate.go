@@ -42,7 +42,7 @@ func (c Canary) Replicate(ctx context.Context, to *client.Client, home *layout.R
 		return seeded.Err
 	}
 
-	for _, region := range to.File.Names() {
+	for _, region := range to.Layout.Names() {
 		if region != home.Name {
 			in := &kmsapi.ReplicateKeyRequest{KeyId: &key.KeyID, ReplicaRegion: &region}
 			err = errors.Join(err, to.Call(ctx, home.Name, Account, "ReplicateKey", in, nil))

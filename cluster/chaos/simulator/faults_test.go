@@ -93,7 +93,7 @@ func TestClogAndDivideDeposeTheLeader(t *testing.T) {
 func TestTuningReachesTheServer(t *testing.T) {
 	t.Parallel()
 	trial := Settings{Regions: operate.DefaultRegions()[:2], Nodes: 1, Clients: 8, Schedule: chaos.Schedule{}}.Trial(1)
-	trial.Tuning = Tuning{ReadReplica: true, Straggler: milliseconds(2000), Disk: milliseconds(50)}
+	trial.Tuning = Tuning{ReadReplica: true, MaxReorderDelay: milliseconds(2000), Disk: milliseconds(50)}
 	trial.Tuning.Limits.QueuedCommands = 1
 	trial.For = Duration(40 * time.Second) // only one message in 50 straggles
 	result, err := builtWorker(t).Run(t.Context(), Job{Trial: trial, Account: &Filter{}})

@@ -62,11 +62,11 @@ func (t *Trial) focusOn(r *rand.Rand, group string) {
 	}
 	t.Clients = 2
 	t.Pace = milliseconds(1000)
-	t.NodeClients = true
+	t.ExtraClients = true
 	t.FamiliesOnly = r.IntN(4) > 0
 	t.keepOnly(group)
 
-	t.Tuning.Straggler /= 5
+	t.Tuning.MaxReorderDelay /= 5
 	t.Lag = nil
 	if r.IntN(2) == 0 || group == imports {
 		t.Lag = briefLag(r)

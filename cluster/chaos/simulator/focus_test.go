@@ -146,7 +146,7 @@ func TestFocusHasItsClientsAndSlowLinks(t *testing.T) {
 	const links = 3
 	for i := range uint64(2 * len(groups)) {
 		trial := Settings{Regions: operate.DefaultRegions()}.Trial(2 * i)
-		if !trial.NodeClients {
+		if !trial.ExtraClients {
 			t.Errorf("seed %d has no group of clients", trial.Seed)
 		}
 		for _, operation := range []string{handoffs, deletions, imports} {

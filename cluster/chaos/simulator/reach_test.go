@@ -44,7 +44,7 @@ type reach map[branch]int
 // TestReach lists the branches that the default search executes in at most one seed, within a budget of CPU time. It
 // fails only if a seed does.
 func TestReach(t *testing.T) {
-	sizetest.Long(t, "")
+	sizetest.OnRequest(t, "")
 	// Only a program whose main package is instrumented writes its counters.
 	worker := buildWorker(t, "-coverpkg", "./worker,"+module+strings.Join(reachPackages, ","+module))
 	budget := sizetest.Duration(t, 200*time.Second)

@@ -112,8 +112,8 @@ func (s *shrinker) removeEachFault() {
 
 // shrinkWorkload removes clients and operations.
 func (s *shrinker) shrinkWorkload() {
-	if s.best.Trial.NodeClients {
-		s.try(1, func(t *Trial) { t.NodeClients, t.FamiliesOnly = false, false })
+	if s.best.Trial.ExtraClients {
+		s.try(1, func(t *Trial) { t.ExtraClients, t.FamiliesOnly = false, false })
 	}
 	for shrunk := true; shrunk && s.best.Trial.Clients > 1; {
 		shrunk = s.try(1, func(t *Trial) { t.Clients /= 2 })

@@ -61,9 +61,9 @@ func TestSeedsWidenTheSearch(t *testing.T) {
 		}
 		note("the usual limits", limits.IsZero())
 		note("a read replica", trial.Tuning.ReadReplica)
-		note("stragglers", trial.Tuning.Straggler > 0)
+		note("stragglers", trial.Tuning.MaxReorderDelay > 0)
 		note("nodes that lag", trial.Tuning.Apply > 0)
-		note("a quiet run", trial.isQuiet() && trial.NodeClients && trial.Nodes > 1)
+		note("a quiet run", trial.isQuiet() && trial.ExtraClients && trial.Nodes > 1)
 		schedule, _ := trial.Schedule()
 		for _, f := range schedule {
 			isolatesRegion := f.Kind == chaos.Isolate && !strings.Contains(f.Places[0], "/")

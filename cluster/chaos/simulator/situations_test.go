@@ -58,7 +58,7 @@ func TestAimedSeedsReachTheirSituations(t *testing.T) {
 				}
 				tries++
 				// A node saves its key ring when those clients delete material. Otherwise they only cost time here.
-				trial.NodeClients = trial.NodeClients && s.name == PowerLossInRing
+				trial.ExtraClients = trial.ExtraClients && s.name == PowerLossInRing
 				result, err := runner.Run(t.Context(), Job{Trial: trial})
 				if err != nil {
 					t.Fatal(err)

@@ -38,7 +38,7 @@ type Trial struct {
 	For           Duration            `json:"for"`
 	Clients       int                 `json:"clients"`
 	Pace          Duration            `json:"pace"`
-	NodeClients   bool                `json:"nodeClients,omitempty"` // see chaos.Options.NodeClients
+	ExtraClients  bool                `json:"nodeClients,omitempty"` // see chaos.Options.NodeClients
 	Operations    []string            `json:"operations"`            // those that the clients send
 	Faults        []string            `json:"faults"`                // lines of a schedule
 	UserSchedule  bool                `json:"written,omitempty"`     // by the user, so they must run as written
@@ -71,9 +71,9 @@ type Tuning struct {
 	PowerLossAt string `json:"powerLossAt,omitempty"`
 	// ReadReplica adds a read replica to each Region.
 	ReadReplica bool `json:"readReplica,omitempty"`
-	// Straggler is the longest delay of the few messages between Regions that arrive after later ones.
-	Straggler Duration      `json:"straggler,omitempty"`
-	Limits    tuning.Limits `json:"limits,omitzero"`
+	// MaxReorderDelay is the longest delay of the few messages between Regions that arrive after later ones.
+	MaxReorderDelay Duration      `json:"straggler,omitempty"`
+	Limits          tuning.Limits `json:"limits,omitzero"`
 }
 
 // Duration is a time.Duration that JSON shows as text, such as "1.5s".
@@ -118,7 +118,7 @@ func (s Settings) Trial(seed uint64) Trial {
 		t.Tuning, t.Lag = Tuning{}, nil
 		t.Operations = chaos.Operations()
 		t.Requests = chaos.RequestOptions{}
-		t.NodeClients = true
+		t.ExtraClients = true
 		t.UserSchedule = true
 		t.For = Duration(s.Schedule.End() + 5*time.Second)
 	}
@@ -170,7 +170,7 @@ func (t *Trial) separate(s chaos.Schedule) chaos.Schedule {
 
 // makeQuiet leaves the trial a single writer; see chaos.Options.NodeClients.
 func (t *Trial) makeQuiet() {
-	t.Clients, t.NodeClients = 1, true
+	t.Clients, t.ExtraClients = 1, true
 	t.Pace = milliseconds(5000)
 	t.Requests.LostResponse = 0                  // the writer gives up before the SDK would retry
 	t.For = max(t.For, Duration(30*time.Second)) // a quiet run is cheap
@@ -212,17 +212,17 @@ func randomTrial(r *rand.Rand, size shape) Trial {
 		Pace:       milliseconds(pick(r, 100, 200, 400, 800)), // mean delay between a client's requests
 		Operations: subset(r, chaos.Operations()),
 		Tuning: Tuning{
-			SnapshotEvery: pick[uint64](r, 0, 8, 8, 20, 100),
-			HashEvery:     pick[uint64](r, 0, 1, 8),
-			Election:      milliseconds(pick(r, 0, 0, 150, 150, 150, 300, 800)),
-			Commit:        milliseconds(pick(r, 0, 0, 50)),
-			Batch:         pick(r, 0, 0, 1, 4),
-			Disk:          milliseconds(pick(r, 0, 2, 10)),
-			Apply:         milliseconds(pick(r, 0, 2, 10, 20)),
-			TornWrites:    r.IntN(3) > 0,
-			PowerLossAt:   pick(r, "", "", "", "write LastVote", "save ", "write snapshot", "restore"),
-			Straggler:     milliseconds(pick(r, 0, 5000, 20_000)),
-			Limits:        randomLimits(r),
+			SnapshotEvery:   pick[uint64](r, 0, 8, 8, 20, 100),
+			HashEvery:       pick[uint64](r, 0, 1, 8),
+			Election:        milliseconds(pick(r, 0, 0, 150, 150, 150, 300, 800)),
+			Commit:          milliseconds(pick(r, 0, 0, 50)),
+			Batch:           pick(r, 0, 0, 1, 4),
+			Disk:            milliseconds(pick(r, 0, 2, 10)),
+			Apply:           milliseconds(pick(r, 0, 2, 10, 20)),
+			TornWrites:      r.IntN(3) > 0,
+			PowerLossAt:     pick(r, "", "", "", "write LastVote", "save ", "write snapshot", "restore"),
+			MaxReorderDelay: milliseconds(pick(r, 0, 5000, 20_000)),
+			Limits:          randomLimits(r),
 		},
 		Requests: chaos.RequestOptions{
 			LostResponse: pick(r, 0, 0, 0.1, 0.3),
@@ -230,7 +230,7 @@ func randomTrial(r *rand.Rand, size shape) Trial {
 			Unusual:      pick(r, 0, 0, 0.25, 0.75),
 		},
 	}
-	t.NodeClients = r.IntN(6) > 0 // their steady writes would hide a defect that needs an idle Region
+	t.ExtraClients = r.IntN(6) > 0 // their steady writes would hide a defect that needs an idle Region
 
 	if len(t.Regions)*t.Nodes > 3 || len(t.Regions) > 2 { // costly
 		t.For = min(t.For, Duration(15*time.Second))
@@ -322,7 +322,7 @@ func (t Trial) Validate() error {
 		return errors.New("disk must be between 0s and 100ms")
 	case t.Tuning.Apply < 0 || t.Tuning.Apply > milliseconds(100):
 		return errors.New("apply must be between 0s and 100ms")
-	case t.Tuning.Straggler < 0:
+	case t.Tuning.MaxReorderDelay < 0:
 		return errors.New("straggler must not be negative")
 	case t.Tuning.Batch < 0 || t.Tuning.Batch > 64:
 		return errors.New("batch must be between 1 and 64")
@@ -339,7 +339,7 @@ func (t Trial) Validate() error {
 // String summarizes the trial in one line.
 func (t Trial) String() string {
 	clients := view.Count(t.Clients, "client")
-	if t.NodeClients {
+	if t.ExtraClients {
 		clients += " plus those of hot keys"
 	}
 	return fmt.Sprintf("%s of %s, %s, %s, %s", view.Count(len(t.Regions), "Region"), view.Count(t.Nodes, "node"),

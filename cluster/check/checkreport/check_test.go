@@ -18,7 +18,7 @@ import (
 func checkPage(t *testing.T, h *history.History, want ...string) string {
 	t.Helper()
 	var b strings.Builder
-	if err := Check("run.jsonl", h, clients.All(h, clients.Options{})).Write(&b); err != nil {
+	if err := Check("run.jsonl", h, clients.CheckAll(h, clients.Options{})).Write(&b); err != nil {
 		t.Fatal(err)
 	}
 	_, page, _ := strings.Cut(b.String(), "<main>")

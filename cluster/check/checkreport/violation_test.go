@@ -31,7 +31,7 @@ func TestViolationShowsFaultNodeAndWrongResponse(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	page := Check("run", h, clients.All(h, clients.Options{}))
+	page := Check("run", h, clients.CheckAll(h, clients.Options{}))
 	var got []string
 	for _, lane := range page.Sections[0].Blocks[1].(report.Plot).Lanes {
 		bar := lane.Intervals[0]
@@ -53,7 +53,7 @@ func TestRequestHasOneNumber(t *testing.T) {
 		t.Fatal(err)
 	}
 	var page strings.Builder
-	if err := Check("run", h, clients.All(h, clients.Options{})).Write(&page); err != nil {
+	if err := Check("run", h, clients.CheckAll(h, clients.Options{})).Write(&page); err != nil {
 		t.Fatal(err)
 	}
 	// A number precedes the operation in a lane's name, and in the row of a table.
@@ -85,7 +85,7 @@ func FuzzCheckAndReport(f *testing.F) {
 		if err != nil {
 			return
 		}
-		verdicts := clients.All(h, clients.Options{Search: time.Second})
+		verdicts := clients.CheckAll(h, clients.Options{SearchTimeout: time.Second})
 		if err := Check("run", h, verdicts).Write(io.Discard); err != nil {
 			t.Error(err)
 		}

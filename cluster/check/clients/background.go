@@ -20,25 +20,25 @@ func (m *member) backgroundIn(iv interval) background {
 		mayLoseMaterial: m.mayLoseMaterial(iv),
 		mayBeHandedOff:  f.unseenHandoffs(iv.end),
 		takenOver:       iv.end >= f.guaranteedUntil,
-		mayReturn:       m.returns.possibleIn(iv),
+		mayReturn:       m.recoveries.possibleIn(iv),
 	}
 	_, at.mayBeDeleted = m.deletion.mayHold(iv, func(d *deadline) bool { return d.mayBeDue(iv.end) })
 	if !f.mayBeSuspended(iv.end) { // a suspended key does no scheduled work
 		at.mustBeDeleted = m.overdueDeletion(iv) != nil
-		at.mustLoseMaterial = iv.end < m.incompleteFrom && m.overdueExpiry(iv) != nil
+		at.mustLoseMaterial = iv.end < m.lacksMaterialFrom && m.overdueExpiry(iv) != nil
 	}
 	return at
 }
 
 // ruledOut returns the states that scheduled work must have ended.
 func (at background) ruledOut() states {
-	return onlyIf(at.mustBeDeleted, scheduled) | onlyIf(at.mustLoseMaterial, enabled|disabled)
+	return onlyIf(at.mustBeDeleted, scheduledInHistory) | onlyIf(at.mustLoseMaterial, enabled|disabled)
 }
 
 // explainsState reports whether the key may have had one of the states need in w.
 func (m *member) explainsState(w window[states], need states, at background) (change[states], bool) {
 	return m.object.stateTimeline().find(w, func(held states) bool {
-		return m.reach(held, at)&need&^at.ruledOut() != 0 || at.mayBeLost(need)
+		return m.reachable(held, at)&need&^at.ruledOut() != 0 || at.mayBeLost(need)
 	}, nil)
 }
 
@@ -52,7 +52,7 @@ func (m *member) excuseFor(w window[states], s *step) string {
 		_, ok := m.explainsState(w, need, at)
 		return ok
 	}
-	if s.excuse != "" && !explains(s.expected, s.background) {
+	if s.excuse != "" && !explains(s.needWithoutExcuse, s.background) {
 		return s.excuse
 	}
 	at := s.background
@@ -99,6 +99,6 @@ func (a *analysis) reportTiming(checker string, m *member, w window[states], s *
 	}
 	date, clock := a.showDeadline(due, s.req)
 	text := fmt.Sprintf(problem+": %s was due %s, but %s %s", m, work, date, m.object.showState(s), clock)
-	a.report(checker, text, due.from, due.cause, s.req)
+	a.report(checker, text, due.countsFrom, due.cause, s.req)
 	return true
 }

@@ -14,9 +14,9 @@ import (
 
 // Options configures the history checkers.
 type Options struct {
-	// Search limits the linearizability check of each object. A timeout makes the
+	// SearchTimeout limits the linearizability check of each object. A timeout makes the
 	// verdict undecided. The default is 30 seconds.
-	Search time.Duration
+	SearchTimeout time.Duration
 }
 
 // A Verdict is the result of one checker, whose name is in the Checker field.
@@ -178,7 +178,7 @@ var skipReasons = map[string]string{
 	sessions:     "no request reads a key, alias or grant at the level session or a stronger one",
 	fresh:        "no request reads a key, alias or grant",
 	decrypts:     "no request uses a ciphertext, signature or MAC that was created during the recording",
-	converged:    "no multi-Region key was read after writes and faults had stopped" + advice.StopConverged,
+	converged:    "no multi-Region key was read after writes and faults had stopped" + advice.RecordStopHint,
 	replicated:   "no response shows the shared properties of a multi-Region key while the history is complete",
 	responses:    "no request has a response",
 	isolation:    "no successful request is about a key or lists any, or the recording lacks their accounts",
@@ -186,9 +186,9 @@ var skipReasons = map[string]string{
 		"or authorization is soft",
 }
 
-// All runs every checker in this package on the history. A checker that had nothing to check gets
+// CheckAll runs every checker in this package on the history. A checker that had nothing to check gets
 // a note with the reason. The last verdict is "logged", if the history has writes.
-func All(h *history.History, o Options) []Verdict {
+func CheckAll(h *history.History, o Options) []Verdict {
 	found := check(h, o, true)
 	var verdicts []Verdict
 	for _, name := range checkers {

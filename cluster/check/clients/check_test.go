@@ -16,7 +16,7 @@ import (
 func TestSequentialServicePasses(t *testing.T) {
 	for seed := range uint64(20) {
 		h := newFakeService(seed).fill(1500)
-		for _, v := range All(h, Options{}) {
+		for _, v := range CheckAll(h, Options{}) {
 			if !v.OK() {
 				t.Fatalf("seed %d:\n%s", seed, v)
 			}
@@ -214,7 +214,7 @@ func TestCheckers(t *testing.T) {
 	creatingAgain.Response.State = "Creating"
 	readTwice := historyOf(creating, creatingAgain)
 	readTwice.Marks = recovered.Marks
-	if summary := Summary(All(readTwice, Options{})); !strings.Contains(summary, "1 unjudged: a key is still Creating") {
+	if summary := Summary(CheckAll(readTwice, Options{})); !strings.Contains(summary, "1 unjudged: a key is still Creating") {
 		t.Errorf("the coverage hides the exception: %s", summary)
 	}
 }

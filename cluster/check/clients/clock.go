@@ -87,9 +87,9 @@ func (c *conditions) advancePast(from int64, d time.Duration, scheduled int64) *
 
 // A deadline is the date of scheduled work, such as the deletion of a key.
 type deadline struct {
-	cause *request      // the write that set it; nil if the history lacks that
-	from  *request      // the request from whose Region time it counts
-	after time.Duration // of Region time
+	cause      *request      // the write that set it; nil if the history lacks that
+	countsFrom *request      // the request from whose Region time it counts
+	after      time.Duration // of Region time
 
 	earliest int64         // from when the work may have been done
 	advance  *history.Mark // after which it must have been done, or nil
@@ -97,7 +97,7 @@ type deadline struct {
 
 // newDeadline returns the date that write cause sets: d of Region time after request from, give or take slack.
 func (c *conditions) newDeadline(cause, from *request, d, slack time.Duration) *deadline {
-	due := &deadline{cause: cause, from: from, after: d}
+	due := &deadline{cause: cause, countsFrom: from, after: d}
 	due.earliest = max(cause.Start, c.reached(from.Start, max(0, d-slack)))
 	if cause.ok() {
 		due.advance = c.advancePast(from.End, d+slack, cause.End)
@@ -195,10 +195,10 @@ func (c *conditions) datesAgree(first, second *request) bool {
 
 // showDeadline describes a deadline, and the clock when request r had its response.
 func (a *analysis) showDeadline(d *deadline, r *request) (due, clock string) {
-	elapsed := a.mostElapsed(interval{d.from.End, r.End})
-	due = fmt.Sprintf("%s after %s", showPeriod(d.after), d.from.Operation)
-	clock = fmt.Sprintf("%s after %s", showPeriod(elapsed), d.from.Operation)
-	if start, ok := a.dateAt(d.from.End); ok {
+	elapsed := a.mostElapsed(interval{d.countsFrom.End, r.End})
+	due = fmt.Sprintf("%s after %s", showPeriod(d.after), d.countsFrom.Operation)
+	clock = fmt.Sprintf("%s after %s", showPeriod(elapsed), d.countsFrom.Operation)
+	if start, ok := a.dateAt(d.countsFrom.End); ok {
 		due = fmt.Sprintf("on %s (%s)", showDate(start.Add(d.after)), due)
 		clock = fmt.Sprintf("when the clock showed %s (%s)", showDate(start.Add(elapsed)), clock)
 	}

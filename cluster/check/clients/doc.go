@@ -2,7 +2,7 @@
 // clients. It includes the linearizability checker.
 //
 //	h, err := history.Read(file)
-//	for _, v := range clients.All(h, clients.Options{}) {
+//	for _, v := range clients.CheckAll(h, clients.Options{}) {
 //		fmt.Println(v)
 //	}
 //

@@ -73,11 +73,11 @@ type member struct {
 	deletionDue    int64 // from when a scheduled deletion may have taken effect
 	deletable      int64 // from when the key may have been deleted, also by a restore or takeover
 	rejectableFrom int64 // from when its Region may have declined to create it
-	returns        regionReturns
-	// incompleteFrom is from when its deletion may have been canceled before it received its key material.
-	incompleteFrom int64
-	neverExists    bool // its ID was generated for a key in another account or Region, or before a reset
-	createdOnce    bool // it is a replica that only one request of the history can have created
+	recoveries     regionReturns
+	// lacksMaterialFrom is from when its deletion may have been canceled before it received its key material.
+	lacksMaterialFrom int64
+	neverExists       bool // its ID was generated for a key in another account or Region, or before a reset
+	createdOnce       bool // it is a replica that only one request of the history can have created
 }
 
 func (m *member) String() string { return "key " + m.family.id + " in " + m.region }
@@ -451,12 +451,12 @@ func (a *analysis) assessMember(m *member) {
 		m.initial = anyState &^ onlyIf(!f.multi, creating|updating|awaitingReplicas)
 	}
 	m.createdOnce = f.creation != nil && f.creation.Region != m.region && len(m.replications()) == 1
-	m.incompleteFrom = never
+	m.lacksMaterialFrom = never
 	if f.multi {
-		m.incompleteFrom = f.knownUntil
+		m.lacksMaterialFrom = f.knownUntil
 	}
 	if len(m.replications()) > 0 {
-		m.incompleteFrom = min(m.incompleteFrom, firstStart(m.writesIn("CancelKeyDeletion")))
+		m.lacksMaterialFrom = min(m.lacksMaterialFrom, firstStart(m.writesIn("CancelKeyDeletion")))
 	}
 	a.findDeletionDates(m)
 	m.rejectableFrom = never

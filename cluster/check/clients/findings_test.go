@@ -75,7 +75,7 @@ func TestResponseIsWrongOnlyOnEvidence(t *testing.T) {
 		"two reads disagree about an unanswered write": {sequentialHistory(create, noResponse, off, on), false},
 		"two Regions disagree":                         {diverged, false},
 	} {
-		violations := slices.DeleteFunc(All(tc.history, Options{}), Verdict.OK)
+		violations := slices.DeleteFunc(CheckAll(tc.history, Options{}), Verdict.OK)
 		if len(violations) == 0 {
 			t.Errorf("%s: no violation", name)
 		}

@@ -258,7 +258,7 @@ func (a *analysis) addExpirySteps(m *member) {
 // showsExpiry reports whether only the loss of the key's material explains the error of r.
 func (m *member) showsExpiry(r *request) bool {
 	s := m.errorStep(r)
-	return s.excuse == expiredUnseen && !m.mayBe(s.expected&^pendingImport, r.interval())
+	return s.excuse == expiredUnseen && !m.mayBe(s.needWithoutExcuse&^pendingImport, r.interval())
 }
 
 // nextExpiry returns the earliest expiry date that a material may have during iv, or nil.
@@ -299,7 +299,7 @@ func (a *analysis) statesAfter(m *member, r *request) states {
 	f := m.family
 	v := r.interval()
 	material := r.Response.Material
-	mayStayDisabled := onlyIf(r.End >= m.incompleteFrom, disabled)
+	mayStayDisabled := onlyIf(r.End >= m.lacksMaterialFrom, disabled)
 	switch {
 	case !f.mayImport:
 	case r.op.effect == cancel:

@@ -188,7 +188,7 @@ func (s search) all(steps []*step) (failure, porcupine.CheckResult) {
 // checkLinearizable searches for a linearization of an object's history.
 func (a *analysis) checkLinearizable(o *object, options Options) {
 	steps := o.linearSteps()
-	x := search{o, time.Now().Add(cmp.Or(options.Search, defaultSearch))}
+	x := search{o, time.Now().Add(cmp.Or(options.SearchTimeout, defaultSearch))}
 	failed, result := x.all(steps)
 	switch {
 	case result == porcupine.Unknown:

@@ -262,7 +262,7 @@ func TestLoggedFollowsOtherVerdicts(t *testing.T) {
 	read := call("c", loggedRegion, "", "ListKeys", 1, 2, history.Request{}, history.Response{})
 	for want, e := range map[string]history.Entry{"exits": read, "exits logged": attempt(1, "a", "", "")} {
 		var names []string
-		for _, v := range Join(All(loggedHistory([]history.Entry{e}), Options{}), Verdict{Checker: "exits"}) {
+		for _, v := range Join(CheckAll(loggedHistory([]history.Entry{e}), Options{}), Verdict{Checker: "exits"}) {
 			names = append(names, v.Checker)
 		}
 		if got := strings.Join(names[len(checkers):], " "); got != want {

@@ -41,13 +41,13 @@ import (
 // ofResponses returns the verdicts of all checkers but "logged", which would find most edits of a recording first.
 func ofResponses(h *history.History) []clients.Verdict {
 	isLogged := func(v clients.Verdict) bool { return v.Checker == "logged" }
-	return slices.DeleteFunc(clients.All(h, clients.Options{}), isLogged)
+	return slices.DeleteFunc(clients.CheckAll(h, clients.Options{}), isLogged)
 }
 
 // wantLogged compares the text of the verdict "logged" with a regular expression.
 func wantLogged(t *testing.T, text []byte, want string) {
 	t.Helper()
-	verdicts := clients.All(parse(t, text), clients.Options{})
+	verdicts := clients.CheckAll(parse(t, text), clients.Options{})
 	got := strings.Join(strings.Fields(verdicts[len(verdicts)-1].String()), " ")
 	if !regexp.MustCompile("^logged " + want + "$").MatchString(got) {
 		t.Errorf("got %q, want %q, for\n%s", got, want, text)
@@ -210,7 +210,7 @@ func TestRetriesAroundLostResponse(t *testing.T) {
 			i.send(s, "")
 		})
 
-		for _, v := range clients.All(parse(t, text), clients.Options{}) {
+		for _, v := range clients.CheckAll(parse(t, text), clients.Options{}) {
 			if !v.OK() {
 				t.Error(v)
 			}

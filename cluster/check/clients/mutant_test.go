@@ -91,7 +91,7 @@ func TestMutants(t *testing.T) {
 			wake.Sleep(ctx, 40*leaderRetryDelay)
 			for ref, l := range r.view().Families() {
 				p, err := r.activeProposer()
-				if err == nil && l.State.String() == "Disabled" && l.Shared.Primary != r.Place.Region {
+				if err == nil && l.State.String() == "Disabled" && l.Record.Primary != r.Place.Region {
 					facts := r.systemFacts()
 					facts.Caller.Account = ref.Account
 					enable := keyengine.EnableKey{Request: &kmsapi.EnableKeyRequest{KeyId: &ref.KeyID}}

@@ -110,8 +110,9 @@ var operations = map[string]*operation{
 	"EnableKey":       {names: byID, accepts: enabled | disabled, effect: enable},
 	"DisableKey":      {names: byID, accepts: enabled | disabled, effect: disable},
 	"ScheduleKeyDeletion": {
-		names: byID, accepts: existing &^ (deleting | updating), effect: schedule, leaves: scheduled | awaitingReplicas,
-		reads: keyID,
+		names: byID, accepts: existing &^ (deleting | updating), effect: schedule,
+		leaves: scheduledInHistory | awaitingReplicas,
+		reads:  keyID,
 	},
 	"CancelKeyDeletion":    {names: byID, accepts: deleting, effect: cancel, reads: keyID},
 	"UpdateKeyDescription": {names: byID, accepts: existing &^ deleting, writes: description},

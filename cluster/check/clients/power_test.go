@@ -327,7 +327,7 @@ func TestViolationsAreFoundWithoutSweep(t *testing.T) {
 			h, err := history.Read(bytes.NewReader(text))
 			kmstest.OK(t, err)
 			tc.edit(h)
-			verdicts := clients.All(h, clients.Options{})
+			verdicts := clients.CheckAll(h, clients.Options{})
 			found := func(v clients.Verdict) bool { return strings.Contains(v.Violation, tc.want) }
 			if !slices.ContainsFunc(verdicts, found) {
 				t.Errorf("got %v, want a violation with %q in\n%s", verdicts, tc.want, text)

@@ -12,25 +12,25 @@ type regionReturns struct {
 
 func (a *analysis) findReturns(m *member) {
 	creation, replications := m.family.creation, m.replications()
-	m.returns.from = never
+	m.recoveries.from = never
 	for _, mark := range a.restores {
 		inRegion := mark.Place == "" || mark.Place == m.region
 		createdLater := creation != nil && creation.Start > mark.Until
 		if inRegion && (!createdLater || len(replications) > 0) {
-			m.returns.from = min(m.returns.from, mark.At)
+			m.recoveries.from = min(m.recoveries.from, mark.At)
 		}
 	}
-	if m.returns.from == never {
+	if m.recoveries.from == never {
 		return
 	}
 
 	// A primary that is restored or replaced can forget an addition, and send the earlier replica again.
 	for _, mark := range slices.Concat(a.restores, a.takeovers) {
-		m.returns.losses = append(m.returns.losses, interval{mark.At, mark.Until})
+		m.recoveries.losses = append(m.recoveries.losses, interval{mark.At, mark.Until})
 	}
-	m.returns.additions = slices.DeleteFunc(replications, func(r *request) bool { return !r.ok() })
+	m.recoveries.additions = slices.DeleteFunc(replications, func(r *request) bool { return !r.ok() })
 	if creation != nil { // no Region was added earlier
-		m.returns.additions = append(m.returns.additions, creation)
+		m.recoveries.additions = append(m.recoveries.additions, creation)
 	}
 }
 

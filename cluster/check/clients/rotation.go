@@ -126,7 +126,7 @@ func (a *analysis) explainNextRotation(f *family, r *request) (string, *request)
 			continue
 		}
 		periods := a.mostElapsed(interval{s.enable.Start, r.End})/s.period + 1
-		due, clock := a.showDeadline(&deadline{from: s.enable, after: periods * s.period}, r)
+		due, clock := a.showDeadline(&deadline{countsFrom: s.enable, after: periods * s.period}, r)
 		return fmt.Sprintf(": the next automatic rotation was due %s, but %s showed it %s", due, r.Operation, clock),
 			s.enable
 	}

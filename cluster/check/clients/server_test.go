@@ -168,7 +168,7 @@ func (s server) splitBrain(key string) {
 func violations(t *testing.T, text []byte) (found []string) {
 	h, err := history.Read(bytes.NewReader(text))
 	kmstest.OK(t, err)
-	for _, v := range clients.All(h, clients.Options{}) {
+	for _, v := range clients.CheckAll(h, clients.Options{}) {
 		if !v.OK() {
 			found = append(found, v.String())
 		}

@@ -225,7 +225,7 @@ func TestStoredStateRevealsViolations(t *testing.T) {
 
 func wantSummary(t *testing.T, h *history.History, want string) {
 	t.Helper()
-	if got := clients.Summary(clients.All(h, clients.Options{})); !strings.Contains(got, want) {
+	if got := clients.Summary(clients.CheckAll(h, clients.Options{})); !strings.Contains(got, want) {
 		t.Errorf("the summary is\n%swant it to contain %q", got, want)
 	}
 }

@@ -237,7 +237,7 @@ func (m *member) possibleBy(t int64) states {
 // mayBe reports whether the key may be in one of the states s at some time in iv.
 func (m *member) mayBe(s states, iv interval) bool {
 	at := m.backgroundIn(iv)
-	_, ok := m.object.stateTimeline().mayHold(iv, func(held states) bool { return m.reach(held, at)&s != 0 })
+	_, ok := m.object.stateTimeline().mayHold(iv, func(held states) bool { return m.reachable(held, at)&s != 0 })
 	return ok
 }
 

@@ -51,7 +51,7 @@ func (r *replay) noteRequestedMove(w *trackedWrite, c command) {
 // noteConsent notes that the Region agrees to become the primary, in transition t.
 func (r *replay) noteConsent(record *Record, t transition, id handoffID) {
 	since, denied := r.deniedSince[id.target]
-	h := t.after.Shared.Handoff
+	h := t.after.Record.Handoff
 	if !denied || h == nil || h.By != id.target.owner() {
 		return
 	}

@@ -124,7 +124,7 @@ func (r *replay) noteExchange(record *Record, t transition, e keyengine.FamilyEv
 	case keyengine.FenceLost{}.Operation(), keyengine.ForcePromote{}.Operation():
 		r.takenOver[e.Ref] = true
 	case "ReplicateKey":
-		for _, m := range t.after.Shared.Members {
+		for _, m := range t.after.Record.Members {
 			if m.Inc != memberIn(t.before, m.Region).Inc {
 				r.replicas[replicaID{memberID{e.Ref, m.Region}, m.Inc}] = m.Init
 			}
@@ -133,7 +133,7 @@ func (r *replay) noteExchange(record *Record, t transition, e keyengine.FamilyEv
 
 	switch event := e.Event.(type) {
 	case family.HandoffBegun:
-		if h := t.after.Shared.Handoff; h != nil {
+		if h := t.after.Record.Handoff; h != nil {
 			id := handoffID{memberID{e.Ref, h.To}, h.Attempt}
 			r.proposed[id] = cmp.Or(r.proposed[id], record.Applied)
 		}
@@ -170,7 +170,7 @@ func (r *replay) noteDisabling(record *Record, t transition, self memberID) {
 	if t.operation == "DisableKey" {
 		return
 	}
-	returns := t.before.State == family.Creating && t.after.Shared.InitFor(t.region) == nil
+	returns := t.before.State == family.Creating && t.after.Record.InitFor(t.region) == nil
 	recovered := keyengine.NewView(&r.state, r.place).Life() > 1
 	check := func() error { return require(returns && recovered, "no request or recovery explains that") }
 	r.outcomes = append(r.outcomes, outcome{r, record, "disables key " + self.KeyID, check})
@@ -179,7 +179,7 @@ func (r *replay) noteDisabling(record *Record, t transition, self memberID) {
 func (r *replay) noteRejectedReplica(record *Record, t transition, self memberID, reason string) {
 	m := memberIn(t.after, t.region)
 	atQuota := keyengine.NewView(&r.state, r.place).Keys(self.Account) >= keyengine.MaxKeysPerAccount
-	r.needsCause(record, "refuses a replica", reason, memberID{self.Ref, t.after.Shared.Primary}, func() bool {
+	r.needsCause(record, "refuses a replica", reason, memberID{self.Ref, t.after.Record.Primary}, func() bool {
 		request := cmp.Or(r.replicas[replicaID{self, m.Inc}], m.Init, &family.Init{})
 		locksOut := mayDeny(request.Policy, "PutKeyPolicy", self)
 		return t.before.Live() || atQuota || locksOut || isUserOrRole(request.By)
@@ -189,8 +189,8 @@ func (r *replay) noteRejectedReplica(record *Record, t transition, self memberID
 func (r *replay) noteRejectedHandoff(record *Record, t transition, id handoffID, reason string) {
 	r.declined[id] = true
 	lastObstacle, hadObstacle := r.obstacles[id.target]
-	request := cmp.Or(t.before.Shared.Handoff, &family.Handoff{})
-	primary := memberID{id.target.Ref, t.before.Shared.Primary}
+	request := cmp.Or(t.before.Record.Handoff, &family.Handoff{})
+	primary := memberID{id.target.Ref, t.before.Record.Primary}
 	r.needsCause(record, "refuses to become the primary", reason, primary, func() bool {
 		hasObstacle := lastObstacle.Equal(record.Applied) // whatever the other Region's clock shows
 		sinceRequest := hadObstacle && !lastObstacle.Before(r.proposed[id])
@@ -199,7 +199,7 @@ func (r *replay) noteRejectedHandoff(record *Record, t transition, id handoffID,
 }
 
 func (r *replay) noteAbortedHandoff(record *Record, t transition, ref keyengine.Ref, reason string) {
-	h := t.before.Shared.Handoff
+	h := t.before.Record.Handoff
 	if h == nil || t.now >= date(t.before.HandoffAt)+handoffLimit {
 		return
 	}

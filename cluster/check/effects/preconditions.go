@@ -24,23 +24,23 @@ func (e *effect) checkPreconditions() error {
 	if e.before.State == family.Enabled && e.before.Updating {
 		state = keystate.Updating
 	}
-	isPrimary := e.before.Shared.Primary == e.region
+	isPrimary := e.before.Record.Primary == e.region
 	if err := cmp.Or(clients.CheckAccepts(e.operation, state, isPrimary), e.checkOtherRegions()); err != nil {
 		return fmt.Errorf("the request should have been rejected: %w", err)
 	}
-	changesShared := e.after.Shared.Version != e.before.Shared.Version
+	changesShared := e.after.Record.Version != e.before.Record.Version
 	return require(isPrimary || !changesShared, "a replica has changed what only its primary may")
 }
 
 func (e *effect) checkOtherRegions() error {
-	shared := &e.before.Shared
+	shared := &e.before.Record
 	switch e.operation {
 	case "ReplicateKey":
 		return require(!hasMember(e.before, e.in.ReplicaRegion), "the key already existed in %s", e.in.ReplicaRegion)
 	case "UpdatePrimaryRegion":
 		return e.checkMove()
 	case "ImportKeyMaterial":
-		adds := len(e.after.Shared.Materials) > len(shared.Materials)
+		adds := len(e.after.Record.Materials) > len(shared.Materials)
 		return require(!adds || shared.Pending.IsZero(), "other material was pending rotation")
 	case "RotateKeyOnDemand":
 		if shared.External() && !shared.RotatingOnDemand() { // otherwise the rotation itself waits for the replicas
@@ -53,7 +53,7 @@ func (e *effect) checkOtherRegions() error {
 // checkMove requires that UpdatePrimaryRegion joins the move under way, or else asks the primary for one of the key's
 // Regions.
 func (e *effect) checkMove() error {
-	shared, target := &e.before.Shared, e.in.PrimaryRegion
+	shared, target := &e.before.Record, e.in.PrimaryRegion
 	if e.before.Updating {
 		underway := shared.Primary // once the old primary has given up its role
 		if shared.Handoff != nil {
@@ -69,7 +69,7 @@ func (e *effect) checkMove() error {
 
 // checkImportedEverywhere requires that every replica has reported its import of the material.
 func (e *effect) checkImportedEverywhere(id family.MaterialID) error {
-	for _, m := range e.before.Shared.Members {
+	for _, m := range e.before.Record.Members {
 		holds := func(s family.Status) bool {
 			return s.From == m.Region && s.Inc == m.Inc && slices.Contains(s.Held, id)
 		}

@@ -28,22 +28,22 @@ func TestPreconditions(t *testing.T) {
 	idle := func(*key) {}
 	moving := func(k *key) {
 		k.Updating = true
-		k.Shared.Handoff = &family.Handoff{To: west}
+		k.Record.Handoff = &family.Handoff{To: west}
 	}
-	offered := func(k *key) {
+	handedOff := func(k *key) {
 		k.Updating = true
-		k.Shared.Primary = west
+		k.Record.Primary = west
 	}
 	imported := func(held ...family.MaterialID) func(*key) {
 		return func(k *key) {
-			k.Shared.Origin = family.OriginExternal
-			k.Shared.Pending = pending
+			k.Record.Origin = family.OriginExternal
+			k.Record.Pending = pending
 			k.Statuses = []family.Status{{From: west, Held: held}}
 		}
 	}
 	addMaterial := func(k *key) {
-		k.Shared.Version.Seq++
-		k.Shared.Materials = append(slices.Clone(k.Shared.Materials), family.Material{ID: family.MaterialID{3}})
+		k.Record.Version.Seq++
+		k.Record.Materials = append(slices.Clone(k.Record.Materials), family.Material{ID: family.MaterialID{3}})
 	}
 	recovering := func(k *key) { k.Suspended = true }
 	resume := func(k *key) { k.Suspended = false }
@@ -62,11 +62,11 @@ func TestPreconditions(t *testing.T) {
 		{"ReplicateKey", west, south, idle, idle, "was a replica"},
 		{"EnableKeyRotation", east, "", moving, idle, ""},
 		{"EnableKeyRotation", west, "", moving, idle, "was a replica"},
-		{"EnableKeyRotation", east, "", offered, idle, "was a replica"},
+		{"EnableKeyRotation", east, "", handedOff, idle, "was a replica"},
 		{"DisableKey", west, "", moving, idle, "was Updating"},
 		{"UpdatePrimaryRegion", east, west, idle, idle, ""},
 		{"UpdatePrimaryRegion", east, west, moving, idle, ""},
-		{"UpdatePrimaryRegion", east, west, offered, idle, ""},
+		{"UpdatePrimaryRegion", east, west, handedOff, idle, ""},
 		{"UpdatePrimaryRegion", east, east, moving, idle, "a move to " + west},
 		{"UpdatePrimaryRegion", east, south, idle, idle, "no replica in " + south},
 		{"UpdatePrimaryRegion", west, east, idle, idle, "was a replica"},
@@ -79,8 +79,8 @@ func TestPreconditions(t *testing.T) {
 		{"ImportKeyMaterial", west, "", idle, addMaterial, "only its primary"},
 	} {
 		before := key{State: family.Enabled}
-		before.Shared.Primary = east
-		before.Shared.Members = []family.Member{{Region: east}, {Region: west}, {Region: south, Gone: true}}
+		before.Record.Primary = east
+		before.Record.Members = []family.Member{{Region: east}, {Region: west}, {Region: south, Gone: true}}
 		tc.before(&before)
 		after := before
 		tc.change(&after)

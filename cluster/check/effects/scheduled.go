@@ -33,7 +33,7 @@ func (t transition) checkSchedule(event family.Event, delaysDeletion bool) error
 	case family.RotationStarted:
 		err = t.checkAutomaticRotation()
 	case family.RotationActivated, family.RotationAbandoned:
-		err = t.checkDue(cmp.Or(date(t.before.Shared.RotateAt), t.now))
+		err = t.checkDue(cmp.Or(date(t.before.Record.RotateAt), t.now))
 	case family.HandoffAborted:
 		if t.byScheduler() {
 			err = t.checkDue(date(t.before.HandoffAt) + handoffLimit)
@@ -90,7 +90,7 @@ func (t transition) checkExpiry(e family.MaterialErased) error {
 
 // dueExpiry returns when imported material must be erased, or zero. Material that is pending rotation does not expire.
 func dueExpiry(key *family.MemberState, id family.MaterialID) date {
-	if id == key.Shared.Pending {
+	if id == key.Record.Pending {
 		return 0
 	}
 	return expiryOf(key, id)
@@ -100,11 +100,11 @@ func (t transition) checkAutomaticRotation() error {
 	if t.operation == "RotateKeyOnDemand" {
 		return nil
 	}
-	schedule := t.before.Shared.Rotation
+	schedule := t.before.Record.Rotation
 	return cmp.Or(
 		t.checkDue(date(schedule.NextAt)),
 		equal("the key state", t.before.State, family.Enabled),
-		equal("the next rotation date", date(t.after.Shared.Rotation.NextAt), t.now.plusDays(schedule.PeriodDays)),
+		equal("the next rotation date", date(t.after.Record.Rotation.NextAt), t.now.plusDays(schedule.PeriodDays)),
 	)
 }
 
@@ -147,7 +147,7 @@ func (t transition) checkRotationStays(event family.Event) error {
 	if !byPrimary || requested || (rotates && t.byScheduler()) {
 		return nil
 	}
-	return equal("automatic rotation", t.after.Shared.Rotation, t.before.Shared.Rotation)
+	return equal("automatic rotation", t.after.Record.Rotation, t.before.Record.Rotation)
 }
 
 // keysWithDueWork returns the keys whose current state has work with a date up to the Regions' convergence.
@@ -191,7 +191,7 @@ func overdueWork(key *family.MemberState, region string, now date) error {
 		err = cmp.Or(err, overdue(fmt.Sprintf("the expiry of material %.8s", id), dueExpiry(key, id)))
 	}
 
-	switch shared := &key.Shared; {
+	switch shared := &key.Record; {
 	case shared.Primary != region: // only the primary rotates
 	case shared.External():
 		err = cmp.Or(err, overdue("the end of the rotation", date(shared.RotateAt)))

@@ -89,7 +89,7 @@ func addMarks(rec *history.Recorder, mark history.Mark, read writelog.Read) {
 func readWithRetries(
 	ctx context.Context, c *client.Client, name string, writes *writelog.Region, o FinalLogOptions,
 ) (writelog.Read, error) {
-	region, exists := c.File.Region(name)
+	region, exists := c.Layout.Region(name)
 	if !exists {
 		return writelog.Read{}, errors.New("the cluster no longer has that Region")
 	}
@@ -124,7 +124,7 @@ func readLog(
 		read, err = search(ctx, leader, 1, head, writes)
 	}
 	read.Through = through
-	read.FixedIDs = c.File.Fixed.IDs != ""
+	read.FixedIDs = c.Layout.Fixed.IDs != ""
 	return read, err
 }
 

@@ -80,7 +80,7 @@ func TestLoad(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			verdicts := clients.All(h, clients.Options{})
+			verdicts := clients.CheckAll(h, clients.Options{})
 			output := fmt.Sprintln(verdicts) + clients.Summary(verdicts)
 			if got := strings.Contains(output, "VIOLATED"); got != tc.violation {
 				t.Errorf("found a violation: %t, want %t\n%s", got, tc.violation, output)

@@ -68,7 +68,7 @@ func fetchStatus(ctx context.Context, c *client.Client) (Status, error) {
 	var overview struct {
 		Recording Status `json:"recording"`
 	}
-	err := client.ReadOverview(ctx, c.Network, "http://"+c.File.Addr(c.File.Port), &overview)
+	err := client.ReadOverview(ctx, c.Network, "http://"+c.Layout.Addr(c.Layout.Port), &overview)
 	return overview.Recording, err
 }
 

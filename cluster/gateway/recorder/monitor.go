@@ -183,7 +183,7 @@ func (m *monitor) forgetLogs() {
 func (m *monitor) current() *client.Client {
 	c := m.client
 	if file, err := layout.ReadCluster(c.Dir); err == nil {
-		c.File = file
+		c.Layout = file
 	}
 	return &c
 }
@@ -204,15 +204,15 @@ func (m *monitor) poll(ctx context.Context) (unread []string) {
 		return nil
 	}
 	c := m.current()
-	errs := make([]error, len(c.File.Regions))
+	errs := make([]error, len(c.Layout.Regions))
 	var reads sync.WaitGroup
 	for i := range errs {
-		reads.Go(func() { errs[i] = m.readLog(ctx, c, &c.File.Regions[i]) })
+		reads.Go(func() { errs[i] = m.readLog(ctx, c, &c.Layout.Regions[i]) })
 	}
 	reads.Wait()
 	for i, err := range errs {
 		if err != nil {
-			unread = append(unread, c.File.Regions[i].Name)
+			unread = append(unread, c.Layout.Regions[i].Name)
 		}
 	}
 	return unread

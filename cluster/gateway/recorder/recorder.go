@@ -377,7 +377,7 @@ func (r *Recorder) open() (err error) {
 	}
 
 	r.monitor = startMonitor(*r.nodes, r.rec, earlier)
-	r.defaultLevel = r.monitor.current().File.Consistency // for requests that name no consistency level
+	r.defaultLevel = r.monitor.current().Layout.Consistency // for requests that name no consistency level
 	for pending := range r.inflight {
 		r.monitor.expect(pending.writeID) // these writes did pass through the gateway
 	}

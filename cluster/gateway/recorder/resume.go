@@ -79,7 +79,7 @@ func (m *monitor) markResumed(region string, cursor *logCursor) {
 
 // checkpoint returns where the next part's monitor must continue. Call it after finish.
 func (m *monitor) checkpoint() *history.Checkpoint {
-	regions := m.current().File.Regions
+	regions := m.current().Layout.Regions
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	logs := map[string]history.LogPosition{}

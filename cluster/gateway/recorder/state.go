@@ -34,9 +34,9 @@ func (m *monitor) readStartingState(maxBytes int64) {
 	defer cancel()
 	c := m.current()
 	var reads sync.WaitGroup
-	for i := range c.File.Regions {
-		region := &c.File.Regions[i]
-		share := min(maxStoredBytes, maxBytes/int64(len(c.File.Regions)))
+	for i := range c.Layout.Regions {
+		region := &c.Layout.Regions[i]
+		share := min(maxStoredBytes, maxBytes/int64(len(c.Layout.Regions)))
 		query := storedkey.Query{Newest: maxStartingKeys, MaxBytes: share}
 		reads.Go(func() {
 			result, err := m.recordStored(ctx, c, region, history.AtStart, query)

@@ -41,10 +41,10 @@ func (m *monitor) sweep(since time.Time) Sweep {
 	m.rec.AddMark(history.Mark{Text: history.Quiet, At: m.rec.Now(), Since: max(1, m.rec.Time(since))})
 	c := m.current()
 	keys := m.rec.Keys()
-	readers := make([]sweeper, len(c.File.Regions))
+	readers := make([]sweeper, len(c.Layout.Regions))
 	var g errgroup.Group
 	for i := range readers {
-		readers[i] = sweeper{rec: m.rec, region: &c.File.Regions[i]}
+		readers[i] = sweeper{rec: m.rec, region: &c.Layout.Regions[i]}
 		g.Go(func() error {
 			// This comes first, because only its session token shows the checkers which unrecorded writes it has seen.
 			if err := m.readFinalState(c, readers[i].region); err != nil {

@@ -49,7 +49,7 @@ func startCluster(t *testing.T, p *stack.Proxy) stack.Nodes {
 type nodes struct{ c *nodetest.Cluster }
 
 func (n nodes) Client() *client.Client {
-	return &client.Client{Dir: n.c.Dir, File: &n.c.File, Network: n.c.Network, Note: n.c.T.Logf}
+	return &client.Client{Dir: n.c.Dir, Layout: &n.c.File, Network: n.c.Network, Note: n.c.T.Logf}
 }
 
 func (n nodes) Start(name string) { n.c.Start(name) }

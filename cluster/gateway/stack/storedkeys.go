@@ -59,11 +59,11 @@ func (c *call) visitKeys(keys storedkey.Range, visit func(storedKey) bool) (err 
 	ctx, cancel := context.WithTimeout(c.r.Context(), lookupTimeout)
 	defer cancel()
 	reader := keyReader{admin: c.cluster.Client()}
-	reader.admin.File, err = layout.ReadCluster(reader.admin.Dir) // another process may have changed the nodes
+	reader.admin.Layout, err = layout.ReadCluster(reader.admin.Dir) // another process may have changed the nodes
 	if err != nil {
 		return err
 	}
-	region, started := reader.admin.File.Region(c.region)
+	region, started := reader.admin.Layout.Region(c.region)
 	if !started {
 		return nil
 	}

@@ -8,8 +8,8 @@ import (
 	"strings"
 )
 
-// StopConverged ends the note of the checker "converged" if the recording has nothing for it.
-const StopConverged = "; end the recording with `meridian record stop --wait-converged`"
+// RecordStopHint ends the note of the checker "converged" if the recording has nothing for it.
+const RecordStopHint = "; end the recording with `meridian record stop --wait-converged`"
 
 type advised struct {
 	error

@@ -37,7 +37,7 @@ func TestOmitCommands(t *testing.T) {
 		"no leader (still injected: cut; `meridian heal` removes it) in 5 s": "no leader (still injected: cut) in 5 s",
 		"3 unjudged: the log was not read, as `meridian record stop` does":   "3 unjudged: the log was not read",
 		"n/1 is damaged. Run `meridian start n/1`":                           "n/1 is damaged",
-		"skipped: no key was read" + StopConverged:                           "skipped: no key was read",
+		"skipped: no key was read" + RecordStopHint:                          "skipped: no key was read",
 		"found: the description `meridians` is wrong":                        "found: the description `meridians` is wrong",
 	} {
 		if got := OmitCommands(text); got != want {

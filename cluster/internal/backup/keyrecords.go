@@ -31,7 +31,7 @@ func KeyRecords(snapshot string) (map[keyengine.Ref]*adminapi.SharedState, error
 			rowErr = fmt.Errorf("row %q: %w", key, err)
 			return
 		}
-		if member.Shared.Multi {
+		if member.Record.Multi {
 			ref, _ := keyengine.FamilyOfRow(key)
 			var state adminapi.KeyState
 			state.Fill(&keyengine.Inspection{Ref: ref, Local: &member})

@@ -62,12 +62,12 @@ func SurveyState(state rows.Reader, region string) Survey {
 		case family.PendingReplicaDeletion:
 			s.Deletions[ref] = time.Time{}
 		}
-		if member.Shared.Multi {
+		if member.Record.Multi {
 			s.Families[ref] = Family{
 				Exists:      member.Live(),
 				Creating:    member.State == family.Creating,
 				Incarnation: member.Inc,
-				Members:     member.Shared.Members,
+				Members:     member.Record.Members,
 			}
 		}
 	}

@@ -36,7 +36,7 @@ func (f *failure) checkHealth(ctx context.Context, active []rules.Rule) (h healt
 		h.addStatus(&status)
 	}
 
-	for _, r := range f.cluster.File.Regions {
+	for _, r := range f.cluster.Layout.Regions {
 		isOutage := func(rule rules.Rule) bool { return rule.ID != f.Rule && rule.KeepsDown(r.Name) }
 		if i := slices.IndexFunc(active, isOutage); i >= 0 && !h.isDown(r.Name) {
 			h.down = append(h.down, r.Name)

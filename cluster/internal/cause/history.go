@@ -62,7 +62,7 @@ func exists(s *adminapi.KeyState) bool {
 func (f *failure) pastKey(ctx context.Context, account, id string) (k pastKey) {
 	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
 	defer cancel()
-	regions := f.cluster.File.Names()
+	regions := f.cluster.Layout.Names()
 	results := make([][]adminapi.KeyState, len(regions))
 	var queries sync.WaitGroup
 	for i, region := range regions {

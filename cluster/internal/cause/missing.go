@@ -97,7 +97,7 @@ func (f *failure) malformedName(ctx context.Context, text string) Explanation {
 func (f *failure) foreignARN(ctx context.Context, name arn.Name) Explanation {
 	e := because("The ARN names %s, but the request was sent to %s. A Region serves only its own keys and aliases.",
 		name.Region, f.Region)
-	if !awsregion.Exists(name.Region) && !slices.Contains(f.cluster.File.Names(), name.Region) {
+	if !awsregion.Exists(name.Region) && !slices.Contains(f.cluster.Layout.Names(), name.Region) {
 		return e.then("Correct the ARN: %s is not a Region.", name.Region)
 	}
 	local := name

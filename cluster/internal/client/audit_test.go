@@ -19,7 +19,7 @@ import (
 // event logged by both appears once.
 func TestAuditMergesNodeLogs(t *testing.T) {
 	file := layout.Cluster{Regions: []layout.Region{{Name: "us-east-1", Nodes: []layout.Node{{Name: "us-east-1/1"}, {Name: "us-east-1/2"}}}}}
-	c := &client.Client{Dir: layout.Dir(t.TempDir()), File: &file}
+	c := &client.Client{Dir: layout.Dir(t.TempDir()), Layout: &file}
 	op, _ := kmsapi.Lookup("ListKeys")
 	var ids atomic.Int64 // incremented by the writer goroutines of both logs
 	now := int64(1000)

@@ -15,14 +15,14 @@ func (c *Client) Backups() (layout.BackupsFile, error) {
 
 // addInheritedFiles reports the backups and key rings that need the operator's attention.
 func (c *Client) addInheritedFiles(s *view.Status) {
-	r := backup.Catalog{Dir: c.Dir}.Report(c.File)
+	r := backup.Catalog{Dir: c.Dir}.Report(c.Layout)
 	s.InheritedBackups = r.InheritedBackups
 	s.Adoptable = r.Adoptable
 	s.InheritedKeyRings = len(r.InheritedRings)
 	s.InheritedKeyRingPaths = r.InheritedRings
 	s.UnlockedKeyRings = r.UnlockedRings
 	s.UnsavedKeyRings = r.UnsavedRings
-	if schedule := c.File.Backups; schedule != nil && schedule.Keyring == "" {
+	if schedule := c.Layout.Backups; schedule != nil && schedule.Keyring == "" {
 		s.ScheduleLacksKeyRing = len(r.UnsavedRings) > 0
 	}
 	s.MissingKeyRings = r.MissingRings
@@ -32,7 +32,7 @@ func (c *Client) addInheritedFiles(s *view.Status) {
 // time, so the machine's sleep counts, and a backup that a wrong clock dated far ahead does not stop the schedule.
 func (c *Client) BackupDue(every time.Duration) bool {
 	file, err := c.Backups()
-	for _, region := range c.File.Names() {
+	for _, region := range c.Layout.Names() {
 		at, parsed := time.Parse(time.RFC3339, file.Newest[region].Time)
 		if err != nil || parsed != nil || time.Since(at).Abs() >= every {
 			return true

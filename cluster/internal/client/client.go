@@ -26,9 +26,9 @@ var (
 
 // Client queries the nodes and files of one cluster.
 type Client struct {
-	Dir  layout.Dir // absolute path of the cluster directory
-	File *layout.Cluster
-	Note func(format string, args ...any) // prints a progress message or warning for the user
+	Dir    layout.Dir // absolute path of the cluster directory
+	Layout *layout.Cluster
+	Note   func(format string, args ...any) // prints a progress message or warning for the user
 	// Network is used to connect to nodes. Nil means TCP.
 	Network network.Network
 	// Account is where [Client.FindKey] looks up alias names before trying the default account.
@@ -75,7 +75,7 @@ func OpenAny(dir string, note func(string, ...any)) (*Client, error) {
 	if err := process.CheckFormat(d); err != nil {
 		return nil, err
 	}
-	return &Client{Dir: d, File: file, Note: note, Network: nodenet.Attach(d)}, nil
+	return &Client{Dir: d, Layout: file, Note: note, Network: nodenet.Attach(d)}, nil
 }
 
 // CanonicalDir returns the absolute path of dir with symbolic links resolved. A cluster's processes
@@ -96,24 +96,24 @@ func CanonicalDir(dir string) (layout.Dir, error) {
 func (c *Client) reloaded() *Client {
 	fresh := *c
 	if file, err := layout.ReadCluster(c.Dir); err == nil {
-		fresh.File = file
+		fresh.Layout = file
 	}
 	return &fresh
 }
 
 // Region returns the named Region, or ErrUsage if the cluster has none of that name.
 func (c *Client) Region(name string) (*layout.Region, error) {
-	if r, ok := c.File.Region(name); ok {
+	if r, ok := c.Layout.Region(name); ok {
 		return r, nil
 	}
 	return nil, fmt.Errorf("%w: the cluster has no Region %.80q; it has %s%s",
-		ErrUsage, name, strings.Join(c.File.Names(), ", "), typo.Hint(name, c.File.Names()))
+		ErrUsage, name, strings.Join(c.Layout.Names(), ", "), typo.Hint(name, c.Layout.Names()))
 }
 
 // regions returns the named Regions, or all Regions if names is empty.
 func (c *Client) regions(names []string) (regions []*layout.Region, err error) {
 	if len(names) == 0 {
-		names = c.File.Names()
+		names = c.Layout.Names()
 	}
 	for _, name := range names {
 		r, err := c.Region(name)
@@ -127,13 +127,13 @@ func (c *Client) regions(names []string) (regions []*layout.Region, err error) {
 
 // Check returns ErrUsage unless name is a Region or node of the cluster.
 func (c *Client) Check(name string) error {
-	_, region := c.File.Region(name)
-	_, node := c.File.Node(name)
+	_, region := c.Layout.Region(name)
+	_, node := c.Layout.Node(name)
 	if region || node {
 		return nil
 	}
 	// Node names differ by one digit, so list them instead of suggesting one.
-	if r, ok := c.File.Region(layout.RegionOf(name)); ok {
+	if r, ok := c.Layout.Region(layout.RegionOf(name)); ok {
 		nodes := []string{r.Name + "/leader"}
 		if len(r.Voters()) > 1 {
 			nodes = append(nodes, r.Name+"/follower")
@@ -143,7 +143,7 @@ func (c *Client) Check(name string) error {
 		}
 		return fmt.Errorf("%w: there is no node %.80q; valid nodes are %s", ErrUsage, name, strings.Join(nodes, ", "))
 	}
-	hint := typo.Hint(name, append(c.File.Names(), c.File.Nodes()...))
+	hint := typo.Hint(name, append(c.Layout.Names(), c.Layout.Nodes()...))
 	return fmt.Errorf("%w: the cluster has no Region or node %.80q; it has %s, with nodes such as %s%s",
-		ErrUsage, name, strings.Join(c.File.Names(), ", "), c.File.Regions[0].Nodes[0].Name, hint)
+		ErrUsage, name, strings.Join(c.Layout.Names(), ", "), c.Layout.Regions[0].Nodes[0].Name, hint)
 }

@@ -14,7 +14,7 @@ import (
 )
 
 func TestLogsAreMergedByTime(t *testing.T) {
-	c := &Client{Dir: layout.Dir(t.TempDir()), File: new(layout.Cluster)}
+	c := &Client{Dir: layout.Dir(t.TempDir()), Layout: new(layout.Cluster)}
 	write := func(name, text string) {
 		d := c.Dir.Node(name)
 		if err := errors.Join(os.MkdirAll(string(d), 0o755), os.WriteFile(d.Log(), []byte(text), 0o644)); err != nil {

@@ -12,5 +12,5 @@ import (
 func (c *Client) Clock(ctx context.Context) (clocks view.Clocks, silent []string) {
 	regions, _ := c.regions(nil)
 	responses, silent, _ := queryRegions(ctx, regions, c.Leader, adminTimeout, (*adminapi.Client).Clock)
-	return view.ClocksOf(responses, c.File.ClockOffsetSeconds), silent
+	return view.ClocksOf(responses, c.Layout.ClockOffsetSeconds), silent
 }

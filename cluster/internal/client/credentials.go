@@ -18,7 +18,7 @@ func (c *Client) DevelopmentKeys() (sessions.Development, error) {
 			identities, err = last, nil
 		}
 	}
-	return sessions.DevelopmentKeys(c.File, identities), err
+	return sessions.DevelopmentKeys(c.Layout, identities), err
 }
 
 // NeedDevelopmentKeys returns an error if the development access key "test" is disabled. The error

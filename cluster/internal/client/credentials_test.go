@@ -23,7 +23,7 @@ func TestNeedDevelopmentKeys(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		err := (&Client{Dir: dir, File: &layout.Cluster{Host: "127.0.0.1"}}).NeedDevelopmentKeys("chaos")
+		err := (&Client{Dir: dir, Layout: &layout.Cluster{Host: "127.0.0.1"}}).NeedDevelopmentKeys("chaos")
 		if want == "" && err != nil || want != "" && (err == nil || !strings.Contains(err.Error(), want)) {
 			t.Errorf("%q: %v, want %q", text, err, want)
 		}

@@ -21,11 +21,11 @@ func (c *Client) RegionsWith(ctx context.Context, account, id string) (regions, 
 	ctx, cancel := context.WithTimeout(ctx, regionSearchTimeout)
 	defer cancel()
 	query := storedkey.Query{Names: []storedkey.Name{{Account: account, ID: id}}}
-	results := make([]*storedkey.Result, len(c.File.Regions))
+	results := make([]*storedkey.Result, len(c.Layout.Regions))
 	var queries sync.WaitGroup
-	for i := range c.File.Regions {
+	for i := range c.Layout.Regions {
 		queries.Go(func() {
-			leader, err := c.Leader(ctx, &c.File.Regions[i])
+			leader, err := c.Leader(ctx, &c.Layout.Regions[i])
 			if err != nil {
 				return
 			}
@@ -36,7 +36,7 @@ func (c *Client) RegionsWith(ctx context.Context, account, id string) (regions, 
 	}
 	queries.Wait()
 
-	for i, r := range c.File.Regions {
+	for i, r := range c.Layout.Regions {
 		switch {
 		case results[i] == nil:
 			silent = append(silent, r.Name)

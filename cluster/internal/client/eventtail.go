@@ -67,7 +67,7 @@ func (t *eventTail) run(ctx context.Context) {
 // chooseSource returns the node to read. It warns only at the second successive check without a leader, so that an
 // ordinary election passes in silence.
 func (t *eventTail) chooseSource(ctx context.Context) (eventSource, error) {
-	r, _ := t.client.File.Region(t.region) // refresh never drops a Region
+	r, _ := t.client.Layout.Region(t.region) // refresh never drops a Region
 	best, err := t.client.bestNode(ctx, r)
 	notice := freshness.OfNode(best)
 	if err != nil {
@@ -87,7 +87,7 @@ func (t *eventTail) chooseSource(ctx context.Context) (eventSource, error) {
 	if best.Name == "" {
 		return eventSource{}, nil
 	}
-	r, _ = t.client.File.Region(t.region)
+	r, _ = t.client.Layout.Region(t.region)
 	return eventSource{node: best.Name, life: max(best.Life, r.Life, 1)}, nil
 }
 

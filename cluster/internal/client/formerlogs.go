@@ -22,7 +22,7 @@ type formerLogs struct {
 // checkFormerAuditLogs verifies the audit logs of former nodes.
 func (c *Client) checkFormerAuditLogs(signed signedHeads) formerLogs {
 	var result formerLogs
-	for _, r := range c.File.Regions {
+	for _, r := range c.Layout.Regions {
 		dirs, err := c.auditDirs(&r)
 		if err != nil {
 			result.problems = append(result.problems, err.Error())

@@ -48,9 +48,9 @@ func (c *Client) addGatewayStatus(ctx context.Context, s *view.Status) {
 func (c *Client) takenGatewayAddress(ctx context.Context) string {
 	ctx, cancel := context.WithTimeout(ctx, adminTimeout)
 	defer cancel()
-	addresses := []string{c.File.Addr(c.File.Port)}
-	for _, r := range c.File.Regions {
-		addresses = append(addresses, c.File.RegionAddr(&r))
+	addresses := []string{c.Layout.Addr(c.Layout.Port)}
+	for _, r := range c.Layout.Regions {
+		addresses = append(addresses, c.Layout.RegionAddr(&r))
 	}
 
 	for _, address := range addresses {
@@ -98,7 +98,7 @@ func (c *Client) getOnce(ctx context.Context, url string) (*http.Response, error
 func (c *Client) gatewayHangs(ctx context.Context, pid int) bool {
 	limited, cancel := context.WithTimeout(ctx, gatewayTimeout)
 	defer cancel()
-	resp, err := c.getOnce(limited, "http://"+c.File.Addr(c.File.Port)+"/_meridian/health")
+	resp, err := c.getOnce(limited, "http://"+c.Layout.Addr(c.Layout.Port)+"/_meridian/health")
 	if err == nil {
 		resp.Body.Close()
 		return false

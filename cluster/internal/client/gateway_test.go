@@ -14,7 +14,7 @@ import (
 func TestGatewayHangs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		host := memnet.New().Host()
-		c := &Client{Dir: layout.Dir(t.TempDir()), File: &layout.Cluster{Host: "127.0.0.1", Port: 4566}, Network: host}
+		c := &Client{Dir: layout.Dir(t.TempDir()), Layout: &layout.Cluster{Host: "127.0.0.1", Port: 4566}, Network: host}
 		if err := process.Gateway(c.Dir).Share(); err != nil {
 			t.Fatal(err)
 		}
@@ -22,7 +22,7 @@ func TestGatewayHangs(t *testing.T) {
 			t.Error("a gateway whose port refuses connections counts as hung")
 		}
 
-		listener, err := host.Listen(c.File.Addr(c.File.Port))
+		listener, err := host.Listen(c.Layout.Addr(c.Layout.Port))
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -67,7 +67,7 @@ func (c *Client) haltedKeys(ctx context.Context, leader string) []keyengine.Halt
 // HaltedKeys returns the keys that an alarm has halted, by Region. It omits the Regions that have none, or no leader.
 func (c *Client) HaltedKeys(ctx context.Context) map[string][]keyengine.HaltedKey {
 	halted := map[string][]keyengine.HaltedKey{}
-	for _, r := range c.File.Regions {
+	for _, r := range c.Layout.Regions {
 		leader, _ := LeaderOf(c.Statuses(ctx, &r))
 		if keys := c.haltedKeys(ctx, leader); len(keys) > 0 {
 			halted[r.Name] = keys

@@ -34,11 +34,11 @@ type receivedHead struct {
 // node's directory is not enough to make a Region's log appear tampered with.
 func (c *Client) loadSignedHeads() signedHeads {
 	h := signedHeads{audits: map[string][]audit.Head{}, nodes: map[string]int{}}
-	for _, name := range c.File.Nodes() {
+	for _, name := range c.Layout.Nodes() {
 		h.nodes[layout.RegionOf(name)]++
 		path := c.Dir.Node(name).Heads()
 		for _, file := range []string{path + ".old", path} {
-			h.read(c.File, file, layout.RegionOf(name))
+			h.read(c.Layout, file, layout.RegionOf(name))
 		}
 	}
 	return h

@@ -17,7 +17,7 @@ import (
 // TestAttackTwoHistories checks that a forked or truncated event log is detected from the signed
 // log heads, and that heads with a forged signature are ignored.
 func TestAttackTwoHistories(t *testing.T) {
-	c := &Client{Dir: layout.Dir(t.TempDir()), File: &layout.Cluster{ID: "c"}}
+	c := &Client{Dir: layout.Dir(t.TempDir()), Layout: &layout.Cluster{ID: "c"}}
 	rings := map[string]*keyring.Ring{}
 	for _, name := range []string{"us-east-1", "eu-west-1", "ap-southeast-2"} {
 		ring, err := keyring.New("c", name, rand.Reader)
@@ -25,7 +25,7 @@ func TestAttackTwoHistories(t *testing.T) {
 			t.Fatal(err)
 		}
 		rings[name] = ring
-		c.File.Regions = append(c.File.Regions, layout.Region{Name: name, SigningKey: ring.Public().Signing, Nodes: []layout.Node{{Name: name + "/1", ID: name}}})
+		c.Layout.Regions = append(c.Layout.Regions, layout.Region{Name: name, SigningKey: ring.Public().Signing, Nodes: []layout.Node{{Name: name + "/1", ID: name}}})
 		if err := os.MkdirAll(string(c.Dir.Node(name+"/1")), 0o700); err != nil {
 			t.Fatal(err)
 		}
@@ -78,7 +78,7 @@ func TestAttackTwoHistories(t *testing.T) {
 	expect("fork and truncation", "us-east-1 forked its event log: it signed one hash of record 9 for eu-west-1 and a different one for ap-southeast-2; "+
 		"us-east-1 truncated its event log: it sent ap-southeast-2 a signed hash of record 12, but its nodes end at record 10")
 
-	c.File.Regions[0].Life = 2
+	c.Layout.Regions[0].Life = 2
 	expect("a recovery that the nodes have yet to log", "")
 	recovered := c.loadSignedHeads()
 	if heads := recovered.of("us-east-1"); len(heads) > 0 {

@@ -38,15 +38,15 @@ func (c *Client) NewInspection() *Inspection {
 // as possible.
 func (in *Inspection) Read(ctx context.Context) (protocol.Report, error) {
 	var err error
-	before := in.client.File
+	before := in.client.Layout
 	in.client = in.client.reloaded()
-	if freshness.Replaced(before, in.client.File) {
+	if freshness.Replaced(before, in.client.Layout) {
 		in.auditor.Restart()
 		clear(in.lives)
 		freshness.Report(ctx, freshness.StartOver)
 	}
-	for i := range in.client.File.Regions {
-		err = errors.Join(err, in.readRegion(ctx, &in.client.File.Regions[i]))
+	for i := range in.client.Layout.Regions {
+		err = errors.Join(err, in.readRegion(ctx, &in.client.Layout.Regions[i]))
 	}
 	return in.auditor.Report(), err
 }

@@ -65,8 +65,8 @@ func (c *Client) countUpdates(ctx context.Context, lags view.KeyLags) error {
 			now[clock.Region] = at.UnixMilli()
 		}
 	}
-	for i := range c.File.Regions {
-		r := &c.File.Regions[i]
+	for i := range c.Layout.Regions {
+		r := &c.Layout.Regions[i]
 		var pending view.KeyLags // the lags with updates that r has yet to deliver
 		for _, l := range lags {
 			undelivered := l.Records + l.Statuses // versions of the key's replicated state, and replica reports
@@ -93,7 +93,7 @@ const maxKeyQueries = 25
 
 // eventsAbout fetches one Region's events for the keys in lags, grouped by key ID.
 func (c *Client) eventsAbout(ctx context.Context, region int, lags view.KeyLags) (map[string][]adminapi.Event, error) {
-	node, err := c.anyNode(ctx, &c.File.Regions[region])
+	node, err := c.anyNode(ctx, &c.Layout.Regions[region])
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrUnknown, err)
 	}
@@ -111,7 +111,7 @@ func (c *Client) eventsAbout(ctx context.Context, region int, lags view.KeyLags)
 	for _, q := range queries {
 		for e, err := range node.Events(ctx, q) {
 			if err != nil {
-				return nil, fmt.Errorf("%w: read the log of %s: %w", ErrUnknown, c.File.Regions[region].Name, err)
+				return nil, fmt.Errorf("%w: read the log of %s: %w", ErrUnknown, c.Layout.Regions[region].Name, err)
 			}
 			if about, ok := events[e.Key]; ok {
 				events[e.Key] = append(about, e)

@@ -68,7 +68,7 @@ func (c *Client) findKeyIn(ctx context.Context, account, text string, regions []
 		name.Account = account
 	}
 	if len(regions) == 0 {
-		regions = c.File.Names()
+		regions = c.Layout.Names()
 	}
 	var found KeyName
 	var where []string // the Regions that have the alias

@@ -45,22 +45,22 @@ func ParsePoint(text string, now time.Time) (adminapi.Point, error) {
 // fixed clock, plus the offset from `meridian clock advance`.
 func (c *Client) RegionTime() time.Time {
 	now := time.Now()
-	if at := c.File.Fixed.Clock; at != nil {
+	if at := c.Layout.Fixed.Clock; at != nil {
 		now = *at
 	}
-	return now.Add(time.Duration(c.File.ClockOffsetSeconds) * time.Second)
+	return now.Add(time.Duration(c.Layout.ClockOffsetSeconds) * time.Second)
 }
 
 // RegionClock returns the clock that converts the times in the cluster's history of faults to Region time.
 func (c *Client) RegionClock(h faultlog.History) faultlog.RegionClock {
-	return h.RegionClock(c.ClockOffset(), c.File.Fixed.Clock)
+	return h.RegionClock(c.ClockOffset(), c.Layout.Fixed.Clock)
 }
 
 // ClockOffset returns by how much the clock has been advanced, also since c was opened.
 func (c *Client) ClockOffset() time.Duration {
 	file, err := layout.ReadCluster(c.Dir)
 	if err != nil { // the cluster was purged
-		file = c.File
+		file = c.Layout
 	}
 	return time.Duration(file.ClockOffsetSeconds) * time.Second
 }

@@ -72,7 +72,7 @@ func linksReady(round converge.Round) bool {
 // linksOf returns the links of the Regions that reported, in the order of [Client.Lag].
 func (c *Client) linksOf(round converge.Round) view.Lags {
 	lags := view.Lags{}
-	for _, region := range c.reloaded().File.Names() {
+	for _, region := range c.reloaded().Layout.Names() {
 		if report := round[region]; report != nil {
 			lags = append(lags, report.Links...)
 		}
@@ -89,16 +89,16 @@ type reporter struct {
 // poll fetches a round of reports from all Regions.
 func (r *reporter) poll(ctx context.Context, previous converge.Round) converge.Round {
 	c := r.client.reloaded() // membership can change during the wait
-	reports := make([]*relay.Backlog, len(c.File.Regions))
+	reports := make([]*relay.Backlog, len(c.Layout.Regions))
 	var fetches sync.WaitGroup
 	for i := range reports {
-		region := &c.File.Regions[i]
+		region := &c.Layout.Regions[i]
 		fetches.Go(func() { reports[i] = r.fetch(ctx, c, region, previous[region.Name]) })
 	}
 	fetches.Wait()
 	round := converge.Round{}
 	for i, report := range reports {
-		round[c.File.Regions[i].Name] = report
+		round[c.Layout.Regions[i].Name] = report
 	}
 	return round
 }

@@ -18,19 +18,19 @@ func (c *Client) Loss(
 		return nil, nil, err
 	}
 	if len(regions) == 0 {
-		regions = c.File.Names()
+		regions = c.Layout.Names()
 	}
 	if keyID != "" {
 		states, silent := c.multiRegionStates(ctx, []string{keyID})
 		if len(states) == 0 && len(silent) == 0 {
 			return nil, nil, fmt.Errorf("no Region has a multi-Region key %s", keyID)
 		}
-		return view.LossesOf(regions, c.File.Names(), silent, states, nil), silent, nil
+		return view.LossesOf(regions, c.Layout.Names(), silent, states, nil), silent, nil
 	}
 	held, silent := c.Holdings(ctx)
 	single := map[string]int{}
 	for _, r := range held.Remainders {
 		single[r.Region] = r.SingleRegion
 	}
-	return view.LossesOf(regions, c.File.Names(), silent, held.States, single), silent, nil
+	return view.LossesOf(regions, c.Layout.Names(), silent, held.States, single), silent, nil
 }

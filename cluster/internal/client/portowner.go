@@ -33,13 +33,13 @@ type portIdentity struct {
 // nodes. A port on which nothing responds is no error.
 func CheckPortOwner(ctx context.Context, c *Client) error {
 	if gateway, _ := process.Gateway(c.Dir).Find(); !gateway.Paused {
-		if err := checkAddress(ctx, c, c.File.Addr(c.File.Port)); err != nil {
+		if err := checkAddress(ctx, c, c.Layout.Addr(c.Layout.Port)); err != nil {
 			return err
 		}
 	}
 	var checks errgroup.Group
-	for _, name := range c.File.LocalNodes() {
-		if n, _ := c.File.Node(name); !process.Node(c.Dir, name).Alive() {
+	for _, name := range c.Layout.LocalNodes() {
+		if n, _ := c.Layout.Node(name); !process.Node(c.Dir, name).Alive() {
 			checks.Go(func() error { return checkAddress(ctx, c, n.KMS) })
 		}
 	}
@@ -55,7 +55,7 @@ func checkAddress(ctx context.Context, c *Client, address string) error {
 	}
 	// A copy of a data directory has the same ID.
 	isCopy := owner.Dir != "" && process.Gateway(owner.Dir).Alive() && !process.Gateway(c.Dir).Alive()
-	isOwn := owner.ClusterID == c.File.ID && !isCopy
+	isOwn := owner.ClusterID == c.Layout.ID && !isCopy
 	if owner.ClusterID == "" || isOwn {
 		return nil
 	}

@@ -44,10 +44,10 @@ func (c *Client) ResolveLeader(ctx context.Context, name string) (string, error)
 // Resolve expands a target to node names. The target is a node ("us-east-1/2"), a whole Region ("us-east-1"),
 // or a role: "us-east-1/leader", "us-east-1/follower" or "us-east-1/majority".
 func (c *Client) Resolve(ctx context.Context, target string) ([]string, error) {
-	if r, ok := c.File.Region(target); ok {
+	if r, ok := c.Layout.Region(target); ok {
 		return r.Names(), nil
 	}
-	if r, ok := c.File.Region(layout.RegionOf(target)); ok && noderole.Of(target) != "" {
+	if r, ok := c.Layout.Region(layout.RegionOf(target)); ok && noderole.Of(target) != "" {
 		return noderole.Resolve(ctx, target, c.roleFacts(ctx, r))
 	}
 	if err := c.Check(target); err != nil {
@@ -60,10 +60,10 @@ func (c *Client) Resolve(ctx context.Context, target string) ([]string, error) {
 // cannot elect one, and gives up after ten election timeouts. Resolving the role then reports the missing leader.
 func (c *Client) AwaitElections(ctx context.Context, targets ...string) {
 	const poll = 20 * time.Millisecond
-	ctx, cancel := context.WithTimeout(ctx, 10*c.File.ElectionTimeout())
+	ctx, cancel := context.WithTimeout(ctx, 10*c.Layout.ElectionTimeout())
 	defer cancel()
 	for _, target := range targets {
-		r, ok := c.File.Region(layout.RegionOf(target))
+		r, ok := c.Layout.Region(layout.RegionOf(target))
 		if !ok || noderole.Of(target) == "" {
 			continue
 		}
@@ -93,7 +93,7 @@ func (c *Client) roleFacts(ctx context.Context, r *layout.Region) noderole.Facts
 	statuses := c.Statuses(ctx, r)
 	leader, _ := LeaderOf(statuses)
 	isRunningVoter := func(name string) bool {
-		n, _ := c.File.Node(name)
+		n, _ := c.Layout.Node(name)
 		status, responded := statuses[name]
 		running := (responded && !status.Paused) || process.Node(c.Dir, name).Running()
 		return running && !n.ReadReplica
@@ -142,7 +142,7 @@ func (c *Client) Statuses(ctx context.Context, r *layout.Region) map[string]admi
 // NodeStatus fetches one node's status. It fails immediately for a local node whose process is not
 // running.
 func (c *Client) NodeStatus(ctx context.Context, name string) (adminapi.Status, error) {
-	n, known := c.File.Node(name)
+	n, known := c.Layout.Node(name)
 	remote := known && n.Remote
 	if !remote && !process.Node(c.Dir, name).Running() {
 		return adminapi.Status{}, errkind.Conflict.Errorf("node %s is not running", name)
@@ -154,7 +154,7 @@ func (c *Client) NodeStatus(ctx context.Context, name string) (adminapi.Status, 
 	ctx, cancel := context.WithTimeout(ctx, adminTimeout)
 	defer cancel()
 	s, err := node.Status(ctx)
-	if err == nil && (s.ClusterID != c.File.ID || s.Name != name) {
+	if err == nil && (s.ClusterID != c.Layout.ID || s.Name != name) {
 		err = fmt.Errorf("the admin socket of %s belongs to a different node (%q)", name, s.Name)
 	}
 	return s, err

@@ -24,7 +24,7 @@ import (
 func (c *Client) fetch(ctx context.Context, nodes []string, names ...string) error {
 	var g errgroup.Group
 	for _, name := range nodes {
-		if n, ok := c.File.Node(name); !ok || !n.Remote {
+		if n, ok := c.Layout.Node(name); !ok || !n.Remote {
 			continue
 		}
 		g.Go(func() error {

@@ -74,7 +74,7 @@ func (c *Client) awaitCluster(ctx context.Context, regions []string) *Client {
 			continue
 		}
 		next := *c
-		next.File = file
+		next.Layout = file
 		if _, err := next.regions(regions); err == nil {
 			return &next
 		}
@@ -93,7 +93,7 @@ type trackingClient struct {
 // An unreadable file is evidence of neither, and changes nothing.
 func (c *trackingClient) refresh() error {
 	text, err := os.ReadFile(c.Dir.ClusterFile())
-	wasStored := c.File.ID != ""
+	wasStored := c.Layout.ID != ""
 	if errors.Is(err, fs.ErrNotExist) && wasStored {
 		return freshness.ErrReplaced
 	}
@@ -105,9 +105,9 @@ func (c *trackingClient) refresh() error {
 	if err != nil {
 		return nil
 	}
-	if freshness.Replaced(c.File, file) {
+	if freshness.Replaced(c.Layout, file) {
 		return freshness.ErrReplaced
 	}
-	c.File, c.text = file, text
+	c.Layout, c.text = file, text
 	return nil
 }

@@ -30,7 +30,7 @@ import (
 // process state only.
 func (c *Client) Status(ctx context.Context) (view.Status, error) {
 	c = c.reloaded() // membership can change while a caller polls
-	if len(c.File.Authority) == 0 && process.CountAlive(c.Dir) > 0 {
+	if len(c.Layout.Authority) == 0 && process.CountAlive(c.Dir) > 0 {
 		return view.Status{}, trust.ErrNoAuthority // its nodes would seem to hang
 	}
 	faults, err := c.Faults()
@@ -50,16 +50,16 @@ func (c *Client) Status(ctx context.Context) (view.Status, error) {
 		DevelopmentKeys:    keys,
 		LagProfile:         settings.Lag.Name,
 		SyncPaused:         settings.Paused,
-		ClusterID:          c.File.ID,
+		ClusterID:          c.Layout.ID,
 		DataDir:            string(c.Dir),
-		ClockOffsetSeconds: c.File.ClockOffsetSeconds,
-		Endpoint:           "http://" + c.File.Addr(c.File.Port),
+		ClockOffsetSeconds: c.Layout.ClockOffsetSeconds,
+		Endpoint:           "http://" + c.Layout.Addr(c.Layout.Port),
 		Faults:             append([]fault.Rule{}, faults...),
 		DiskFull:           c.Dir.DiskFull(),
-		InMemory:           c.File.Ephemeral,
+		InMemory:           c.Layout.Ephemeral,
 		Seeding:            gate.IsScopeLocked(c.Dir),
 
-		ElectionTimeoutMillis: c.File.ElectionTimeoutMillis,
+		ElectionTimeoutMillis: c.Layout.ElectionTimeoutMillis,
 	}
 	c.addGatewayStatus(ctx, &s)
 	if failure := startfail.Read(c.Dir); failure.Count >= startfail.Persistent {
@@ -70,9 +70,9 @@ func (c *Client) Status(ctx context.Context) (view.Status, error) {
 		s.BackupCatalogError = err.Error()
 	}
 	s.UnconvertedRootKeys, _ = c.UnconvertedRootKeys() // a node that cannot read its root key reports that
-	s.RootKey = c.File.RootKey
+	s.RootKey = c.Layout.RootKey
 	for i := range s.Regions {
-		if err := c.addEvidence(ctx, &c.File.Regions[i], &s.Regions[i]); err != nil {
+		if err := c.addEvidence(ctx, &c.Layout.Regions[i], &s.Regions[i]); err != nil {
 			return s, err
 		}
 	}
@@ -82,12 +82,12 @@ func (c *Client) Status(ctx context.Context) (view.Status, error) {
 
 // regionStatuses queries all Regions concurrently. It also returns the links with pending replication.
 func (c *Client) regionStatuses(ctx context.Context) (regions []view.RegionStatus, pending view.Lags) {
-	regions = make([]view.RegionStatus, len(c.File.Regions))
+	regions = make([]view.RegionStatus, len(c.Layout.Regions))
 	lags := make([]view.Lags, len(regions))
 	var wg sync.WaitGroup
 	for i := range regions {
 		wg.Go(func() {
-			regions[i] = c.regionStatus(ctx, &c.File.Regions[i])
+			regions[i] = c.regionStatus(ctx, &c.Layout.Regions[i])
 			c.markUnjoined(ctx, &regions[i]) // reads all nodes, so it precedes the queries that write them
 			for j, n := range regions[i].Nodes {
 				if n.KnownLevel > 0 { // the node has responded
@@ -127,7 +127,7 @@ func (c *Client) addBackupStatus(s *view.Status) error {
 			s.Regions[i].Backup = &newest // before the advice names a backup, addEvidence finds a usable one
 		}
 	}
-	if b := c.File.Backups; b != nil {
+	if b := c.Layout.Backups; b != nil {
 		s.BackupsLate = c.BackupDue(2 * time.Duration(b.Every) * time.Millisecond)
 	}
 	c.addInheritedFiles(s)
@@ -159,10 +159,10 @@ func (c *Client) clockLead(ctx context.Context, leader string) int64 {
 		return 0
 	}
 	own := (clock.OffsetMillis + 999) / 1000
-	if own <= c.File.ClockOffsetSeconds {
+	if own <= c.Layout.ClockOffsetSeconds {
 		return 0
 	}
-	return max(0, own-c.reloaded().File.ClockOffsetSeconds) // an advance may be under way
+	return max(0, own-c.reloaded().Layout.ClockOffsetSeconds) // an advance may be under way
 }
 
 // lagsOf fetches the outgoing replication lag from a leader. It returns nil if that does not respond.
@@ -182,7 +182,7 @@ func (c *Client) regionStatus(ctx context.Context, r *layout.Region) view.Region
 	statuses := c.Statuses(ctx, r)
 	s := view.RegionStatus{
 		Region:   r.Name,
-		Endpoint: "http://" + c.File.RegionAddr(r),
+		Endpoint: "http://" + c.Layout.RegionAddr(r),
 		Awaited:  r.Awaited,
 	}
 	s.Leader, s.Term = c.leaderOf(r, statuses)
@@ -310,8 +310,8 @@ func (c *Client) nodeStatus(n layout.Node) view.NodeStatus {
 		ReadReplica: n.ReadReplica,
 		Endpoint:    "http://" + n.KMS,
 	}
-	if r, ok := c.File.Region(layout.RegionOf(n.Name)); ok && nodenet.InMemory(c.Network) {
-		s.Endpoint = "http://" + c.File.RegionAddr(r) // the node has no port of its own
+	if r, ok := c.Layout.Region(layout.RegionOf(n.Name)); ok && nodenet.InMemory(c.Network) {
+		s.Endpoint = "http://" + c.Layout.RegionAddr(r) // the node has no port of its own
 	}
 	if n.Remote {
 		s.State = view.Silent                        // until the caller gets a response from it
@@ -348,7 +348,7 @@ func (c *Client) addForeignOwner(s *view.NodeStatus, n layout.Node) {
 	if s.State != view.Failed || s.ExitReason != "" {
 		return
 	}
-	if _, err := survivor.CheckOwner(c.Dir, c.File, n); errors.Is(err, survivor.ErrForeign) {
+	if _, err := survivor.CheckOwner(c.Dir, c.Layout, n); errors.Is(err, survivor.ErrForeign) {
 		s.ExitReason = "foreign"
 		s.Inaccessible = err.Error()
 	}

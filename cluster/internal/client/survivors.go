@@ -31,7 +31,7 @@ func (c *Client) addEvidence(ctx context.Context, r *layout.Region, s *view.Regi
 		if !wanted || n.Remote || node.PID != 0 {
 			continue
 		}
-		verdict, err := survivor.Inspect(ctx, c.Dir, c.File, n)
+		verdict, err := survivor.Inspect(ctx, c.Dir, c.Layout, n)
 		if process.Node(c.Dir, n.Name).Alive() { // it has started meanwhile, and changed its files
 			continue
 		}
@@ -48,14 +48,14 @@ func (c *Client) addEvidence(ctx context.Context, r *layout.Region, s *view.Regi
 		s.BackupsUnknown = true
 		return nil
 	}
-	best, err := catalog.NewestUsable(ctx, c.File, r.Name)
+	best, err := catalog.NewestUsable(ctx, c.Layout, r.Name)
 	s.Backup = best
-	s.MissingBackupDir = catalog.MissingDir(ctx, c.File, r.Name, best)
+	s.MissingBackupDir = catalog.MissingDir(ctx, c.Layout, r.Name, best)
 	if err != nil || best == nil {
 		return err
 	}
 	if position, known := c.bestPosition(ctx, r, s.Nodes, positions); known {
-		s.BackupAhead = survivor.BackupAhead(ctx, c.Dir, c.File.ID, best.File, position)
+		s.BackupAhead = survivor.BackupAhead(ctx, c.Dir, c.Layout.ID, best.File, position)
 	}
 	return nil
 }

@@ -51,15 +51,15 @@ func (vr *verifier) verify(ctx context.Context) (view.Verification, error) {
 	// Regions exchange signed log heads (position and chain hash). A log that contradicts one was
 	// altered. Each node keeps the heads in a file, which must be downloaded if the node is on another host.
 	headsFile := filepath.Base(vr.Dir.Node("").Heads()) // the same name in every node's directory
-	if err := vr.fetch(ctx, vr.File.Nodes(), headsFile); err != nil {
+	if err := vr.fetch(ctx, vr.Layout.Nodes(), headsFile); err != nil {
 		vr.Note("%v", err) // continue with the log heads that are available locally
 	}
 	signed := vr.loadSignedHeads() // load the heads first, so that none is newer than the state verified below
 	nodes := []view.NodeVerification{}
 	logs := map[string]*divergence.Node{}
-	unread := map[string]string{}          // error messages by node
-	var unchecked, holes []string          // of the nodes' event logs, and of their audit logs
-	for _, name := range vr.File.Nodes() { // sequentially, because each replay may hold a node's whole state in memory
+	unread := map[string]string{}            // error messages by node
+	var unchecked, holes []string            // of the nodes' event logs, and of their audit logs
+	for _, name := range vr.Layout.Nodes() { // sequentially, because a replay may hold a node's whole state in memory
 		if ctx.Err() != nil {
 			unread[name] = fmt.Sprintf("%s and the remaining nodes were not verified: %v", name, ctx.Err())
 			break
@@ -136,7 +136,7 @@ func (vr *verifier) verify(ctx context.Context) (view.Verification, error) {
 
 func (vr *verifier) joinInNodeOrder(byNode map[string]string) string {
 	var messages []string
-	for _, name := range vr.File.Nodes() {
+	for _, name := range vr.Layout.Nodes() {
 		if message, ok := byNode[name]; ok {
 			messages = append(messages, message)
 		}
@@ -147,8 +147,8 @@ func (vr *verifier) joinInNodeOrder(byNode map[string]string) string {
 // countUnapplied sets Unapplied for the stopped nodes.
 func (vr *verifier) countUnapplied(nodes []view.NodeVerification) {
 	for i, n := range nodes {
-		if node, _ := vr.File.Node(n.Name); vr.isStopped(*node) {
-			nodes[i].Unapplied = survivor.Unapplied(vr.Dir, vr.File, *node)
+		if node, _ := vr.Layout.Node(n.Name); vr.isStopped(*node) {
+			nodes[i].Unapplied = survivor.Unapplied(vr.Dir, vr.Layout, *node)
 		}
 	}
 }
@@ -164,7 +164,7 @@ func (vr *verifier) warnOfUnapplied(ctx context.Context, nodes []view.NodeVerifi
 	}
 
 	const format = "the Raft log is ahead of the state shown for %s, so acknowledged writes may be missing%s"
-	for _, r := range vr.File.Regions {
+	for _, r := range vr.Layout.Regions {
 		if len(behind[r.Name]) == 0 {
 			continue
 		}
@@ -209,14 +209,14 @@ func (vr *verifier) verifyNode(
 		return view.NodeVerification{}, err
 	}
 	defer release()
-	node, _ := vr.File.Node(name)
+	node, _ := vr.Layout.Node(name)
 	if node.Remote {
 		if err := vr.downloadAuditLogs(ctx, []string{name}); err != nil {
 			return view.NodeVerification{}, err
 		}
 	}
 	place := keyengine.Place{Partition: arn.PartitionOf(layout.RegionOf(name)), Region: layout.RegionOf(name)}
-	archived, err := archive.Open(ctx, vr.Dir.Archive(vr.File), place.Region)
+	archived, err := archive.Open(ctx, vr.Dir.Archive(vr.Layout), place.Region)
 	if err != nil {
 		return view.NodeVerification{}, err
 	}
@@ -249,12 +249,12 @@ func (vr *verifier) verifyNode(
 	if replay.ArchiveErr != nil { // part of the log could not be read
 		vr.Note("%s: the stored state was not compared with a replay of the event log: %v", name, replay.ArchiveErr)
 	}
-	if replay.Meta.ClusterID != vr.File.ID {
+	if replay.Meta.ClusterID != vr.Layout.ID {
 		text := fmt.Sprintf("the node's state belongs to a different cluster (%q)", replay.Meta.ClusterID)
 		n.Findings = append(n.Findings, diagnosis.Problem{Text: text})
 	}
 	if vr.isStopped(*node) { // a running node has passed this check
-		if err := survivor.CheckWatermark(vr.Dir, vr.File, *node); err != nil {
+		if err := survivor.CheckWatermark(vr.Dir, vr.Layout, *node); err != nil {
 			vr.addProblem(&n, diagnosis.Problem{Text: err.Error()}, vr.repairAdvice)
 		}
 	}
@@ -277,13 +277,13 @@ func (vr *verifier) verifyNode(
 // A node cannot start from those, because they have its former ID. verifyLife adds that problem to n, and otherwise
 // returns a line on what was not checked.
 func (vr *verifier) verifyLife(ctx context.Context, n *view.NodeVerification) (unchecked []string, err error) {
-	r, _ := vr.File.Region(layout.RegionOf(n.Name))
+	r, _ := vr.Layout.Region(layout.RegionOf(n.Name))
 	if n.Life >= r.Life {
 		return nil, nil
 	}
-	node, _ := vr.File.Node(n.Name)
+	node, _ := vr.Layout.Node(n.Name)
 	if !node.Remote && !process.Node(vr.Dir, n.Name).Alive() {
-		v, err := survivor.Inspect(ctx, vr.Dir, vr.File, *node)
+		v, err := survivor.Inspect(ctx, vr.Dir, vr.Layout, *node)
 		if err != nil {
 			return nil, err
 		}
@@ -300,7 +300,7 @@ func (vr *verifier) verifyLife(ctx context.Context, n *view.NodeVerification) (u
 // verifyAuditLog checks the audit log of node n against the signed log heads, and adds the result to n. It
 // returns a line for each part of the log that a power loss destroyed.
 func (c *Client) verifyAuditLog(n *view.NodeVerification, signed signedHeads) (lost []string, err error) {
-	node, _ := c.File.Node(n.Name)
+	node, _ := c.Layout.Node(n.Name)
 	check := audit.Check
 	if !node.Remote && !process.Node(c.Dir, n.Name).Alive() {
 		check = audit.CheckStopped
@@ -324,7 +324,7 @@ func (c *Client) verifyAuditLog(n *view.NodeVerification, signed signedHeads) (l
 // checkpoint if the node is remote or running, and otherwise its own state. release deletes the
 // checkpoint.
 func (c *Client) stableState(ctx context.Context, name string) (path string, release func(), err error) {
-	if node, _ := c.File.Node(name); node.Remote {
+	if node, _ := c.Layout.Node(name); node.Remote {
 		copied, remove, err := c.fetchState(ctx, name)
 		if err != nil {
 			return "", nil, err

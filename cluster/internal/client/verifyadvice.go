@@ -54,7 +54,7 @@ func (vr *verifier) completeProblems(nodes []view.NodeVerification) {
 
 // repairAdvice returns the next step for a node whose files cannot be used.
 func (vr *verifier) repairAdvice(name string) string {
-	r, _ := vr.File.Region(layout.RegionOf(name))
+	r, _ := vr.Layout.Region(layout.RegionOf(name))
 	voters := r.Voters()
 	if len(voters) == 1 && voters[0].Name == name {
 		return fmt.Sprintf("It is the only voting node of %s: run `meridian restart %s`, "+
@@ -110,7 +110,7 @@ func (vr *verifier) replaceCommands(name string) string {
 
 // stoppedGoodNodes returns the nodes of a Region that are safe to start, as arguments for `meridian start`.
 func (vr *verifier) stoppedGoodNodes(region string) string {
-	r, _ := vr.File.Region(region)
+	r, _ := vr.Layout.Region(region)
 	var names []string
 	for _, n := range r.Nodes {
 		if vr.isStopped(n) && vr.data[n.Name] == dataGood {

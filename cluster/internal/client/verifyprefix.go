@@ -23,7 +23,7 @@ func (d observedDomain) ObserveRecord(s statedb.Stored) {
 // compareLogs adds a problem to each of nodes that disagrees with another node of its Region, and returns the
 // comparisons that were impossible. logs holds the nodes that could be read, by name.
 func (vr *verifier) compareLogs(nodes []view.NodeVerification, logs map[string]*divergence.Node) (unchecked []string) {
-	for _, r := range vr.File.Regions {
+	for _, r := range vr.Layout.Regions {
 		var read []*divergence.Node
 		for _, name := range r.Names() {
 			if log := logs[name]; log != nil {

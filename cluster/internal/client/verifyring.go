@@ -33,7 +33,7 @@ const ringCheckTimeout = 10 * time.Minute
 // start. If that ring is on another machine or locked, the running node does the check with the ring in its
 // memory. at is the position of the state in statePath.
 func (vr *verifier) verifyRing(ctx context.Context, n *view.NodeVerification, statePath string, at statedb.Meta) error {
-	node, _ := vr.File.Node(n.Name)
+	node, _ := vr.Layout.Node(n.Name)
 	running := node.Remote || process.Node(vr.Dir, n.Name).Alive()
 	var repair adminapi.RingRepair
 	if running {
@@ -216,11 +216,11 @@ func (vr *verifier) recordRingCheck(
 // logEndsAt reports whether a node's Raft log is known to have no entry after the given state. A node that is
 // joining does not count, because it gets its key ring before its log.
 func (c *Client) logEndsAt(ctx context.Context, name string, state statedb.Meta) bool {
-	node, _ := c.File.Node(name)
+	node, _ := c.Layout.Node(name)
 	if node.Remote || process.Node(c.Dir, name).Alive() {
 		s, err := c.NodeStatus(ctx, name)
 		return err == nil && s.Ready && s.Seq == state.Seq && s.LastIndex == state.Index
 	}
-	v, err := survivor.Inspect(ctx, c.Dir, c.File, *node)
+	v, err := survivor.Inspect(ctx, c.Dir, c.Layout, *node)
 	return err == nil && v.Damage == nil && v.Survives && v.Position.Index == state.Index
 }

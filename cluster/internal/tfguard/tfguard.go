@@ -154,15 +154,15 @@ func isForeign(ctx context.Context, c client.Client, region string, key client.K
 	if err != nil {
 		return false, err
 	}
-	c.File = file
-	mayBeGenerated := arn.HasChecksum(key.ID) || c.File.Fixed.IDs != ""
+	c.Layout = file
+	mayBeGenerated := arn.HasChecksum(key.ID) || c.Layout.Fixed.IDs != ""
 	if mayBeGenerated && !guarded {
 		return false, nil
 	}
 
 	regions := []string{region}
 	if arn.IsMultiRegion(key.ID) {
-		regions = c.File.Names()
+		regions = c.Layout.Names()
 	}
 	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
 	defer cancel()

@@ -83,7 +83,7 @@ func (g *Guard) refresh(ctx context.Context) {
 			g.userKeys[key.KeyID] = true
 		}
 	}
-	for _, region := range g.client.File.Names() {
+	for _, region := range g.client.Layout.Names() {
 		if !slices.Contains(silent, region) {
 			g.latest[region] = nil
 		}
@@ -111,7 +111,7 @@ func (g *Guard) Check(ctx context.Context, d time.Duration) error {
 
 	current := *g.client // other commands may have advanced the clock
 	var err error
-	if current.File, err = layout.ReadCluster(current.Dir); err != nil {
+	if current.Layout, err = layout.ReadCluster(current.Dir); err != nil {
 		return err
 	}
 	losses := lossesWithin(slices.Concat(slices.Collect(maps.Values(g.latest))...), current.RegionTime(), d+margin)
@@ -129,7 +129,7 @@ func (g *Guard) Check(ctx context.Context, d time.Duration) error {
 
 // unread returns the Regions that have never responded.
 func (g *Guard) unread() []string {
-	return slices.DeleteFunc(g.client.File.Names(), func(region string) bool {
+	return slices.DeleteFunc(g.client.Layout.Names(), func(region string) bool {
 		_, seen := g.latest[region]
 		return seen
 	})

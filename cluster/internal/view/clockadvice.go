@@ -7,16 +7,16 @@ func (r *RegionStatus) clockAdvice() (list []Advice) {
 	disputed := ""
 	for _, n := range r.Nodes {
 		switch {
-		case n.Name == r.Leader && n.Clocks.Undecided != "":
+		case n.Name == r.Leader && n.Clocks.TimeConflict != "":
 			problem := "writes wait until a majority of its nodes' clocks agree within five minutes: " +
-				n.Clocks.Undecided + ". Set the wrong clock, or bring back the missing nodes"
+				n.Clocks.TimeConflict + ". Set the wrong clock, or bring back the missing nodes"
 			return []Advice{{About: r.Region, Problem: problem, BlocksWrites: true}}
 		case n.Clocks.Outvoted:
 			problem := "its system clock is over five minutes wrong, so it rejects valid signatures: " +
-				n.Clocks.Disputed + ". Set the clock of its machine"
+				n.Clocks.ClockConflict + ". Set the clock of its machine"
 			list = append(list, Advice{About: n.Name, Problem: problem})
-		case n.Clocks.Disputed != "":
-			disputed = n.Clocks.Disputed
+		case n.Clocks.ClockConflict != "":
+			disputed = n.Clocks.ClockConflict
 		}
 	}
 	if len(list) > 0 || disputed == "" {

@@ -9,15 +9,15 @@ import (
 
 func TestClockAdvice(t *testing.T) {
 	const clocks = "a/1 shows noon, a/2 shows midnight"
-	disputed := adminapi.ClockHealth{Disputed: clocks}
+	disputed := adminapi.ClockHealth{ClockConflict: clocks}
 	for name, tc := range map[string]struct {
 		leader, follower adminapi.ClockHealth
 		about            string
 		stops            bool
 	}{
-		"no agreement": {adminapi.ClockHealth{Undecided: clocks}, disputed, "a", true},
-		"outvoted":     {disputed, adminapi.ClockHealth{Disputed: clocks, Outvoted: true}, "a/2", false},
-		"a tie":        {disputed, adminapi.ClockHealth{Disputed: clocks, Undecided: clocks}, "a", false},
+		"no agreement": {adminapi.ClockHealth{TimeConflict: clocks}, disputed, "a", true},
+		"outvoted":     {disputed, adminapi.ClockHealth{ClockConflict: clocks, Outvoted: true}, "a/2", false},
+		"a tie":        {disputed, adminapi.ClockHealth{ClockConflict: clocks, TimeConflict: clocks}, "a", false},
 	} {
 		s := Status{SupervisorPID: 1, GatewayPID: 2, Regions: []RegionStatus{{
 			Region: "a",

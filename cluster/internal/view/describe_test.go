@@ -65,7 +65,7 @@ func TestReportedRole(t *testing.T) {
 	var states []adminapi.KeyState
 	for _, region := range []string{"a", "b", "c"} {
 		s := adminapi.KeyState{Region: region}
-		s.Fill(&keyengine.Inspection{Local: &family.MemberState{Shared: record, Updating: region != "c"}})
+		s.Fill(&keyengine.Inspection{Local: &family.MemberState{Record: record, Updating: region != "c"}})
 		states = append(states, s)
 	}
 

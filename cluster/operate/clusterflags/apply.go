@@ -100,7 +100,7 @@ func (flags *Flags) Finish(ctx context.Context, c *operate.Cluster) error {
 	if flags.Seeds == nil {
 		return nil
 	}
-	setSeedAccount(flags.Seeds, c.Client().File.DropInAccount)
+	setSeedAccount(flags.Seeds, c.Client().Layout.DropInAccount)
 	keys := *flags.Seeds
 	var release func()
 	if flags.wasRunning {

@@ -118,7 +118,7 @@ func setLeases(ctx context.Context, c *operate.Cluster, scope *adminapi.HoldScop
 	ctx, cancel := context.WithTimeout(ctx, 2*nodeLeaseRenewal)
 	defer cancel()
 	var calls sync.WaitGroup
-	for _, name := range c.Client().File.Nodes() {
+	for _, name := range c.Client().Layout.Nodes() {
 		calls.Go(func() {
 			if node, err := adminapi.Connect(c.Program.Network, c.Dir, name); err == nil {
 				_ = node.HoldClients(ctx, scope, lease)

@@ -28,7 +28,7 @@ func TestRequired(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		if got := AccessCodeRequired(&client.Client{Dir: dir, File: &c.file}); got != c.want {
+		if got := AccessCodeRequired(&client.Client{Dir: dir, Layout: &c.file}); got != c.want {
 			t.Errorf("%s: got %t, want %t", c.name, got, c.want)
 		}
 	}

@@ -33,7 +33,8 @@ type Client struct {
 func ForCluster(c *client.Client) (*Client, error) {
 	transport := network.HTTP(c.Network)
 	transport.DisableKeepAlives = true
-	api := &Client{URL: "http://" + c.File.Addr(c.File.Port), HTTP: &http.Client{Transport: transport}, Note: c.Note}
+	gateway := "http://" + c.Layout.Addr(c.Layout.Port)
+	api := &Client{URL: gateway, HTTP: &http.Client{Transport: transport}, Note: c.Note}
 	var err error
 	if AccessCodeRequired(c) {
 		api.AccessCode, err = IssueAccessCode(c.Dir)

@@ -32,7 +32,7 @@ type Advance struct {
 
 func clockOf(c *operate.Cluster) Clock {
 	now := c.Client()
-	return Clock{Now: now.RegionTime().UTC().Truncate(time.Millisecond), OffsetSeconds: now.File.ClockOffsetSeconds}
+	return Clock{Now: now.RegionTime().UTC().Truncate(time.Millisecond), OffsetSeconds: now.Layout.ClockOffsetSeconds}
 }
 
 func getClock(r request, _ none) (Clock, error) { return clockOf(r.cluster), nil }

@@ -174,7 +174,7 @@ func (s *Server) nodeFaults(r request) (list []Fault, _ error) {
 	if !isRunning(r.cluster) {
 		return nil, nil
 	}
-	for _, region := range r.cluster.Client().File.Regions {
+	for _, region := range r.cluster.Client().Layout.Regions {
 		if region.OnDemand && !region.Bootstrapped {
 			continue // still starting
 		}

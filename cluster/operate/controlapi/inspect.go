@@ -64,10 +64,10 @@ type localInspector struct{ *client.Client }
 
 func (l localInspector) Summary(context.Context) (Summary, error) {
 	return Summary{
-		Regions:       l.File.Names(),
+		Regions:       l.Layout.Names(),
 		Time:          l.RegionTime(),
 		OffsetSeconds: int64(l.ClockOffset() / time.Second),
-		FixedAt:       l.File.Fixed.Clock,
+		FixedAt:       l.Layout.Fixed.Clock,
 	}, nil
 }
 

@@ -154,7 +154,7 @@ func (s *Server) explain(r request, q adminapi.AuthQuery) (json.RawMessage, erro
 	if err != nil {
 		return nil, err
 	}
-	region := cmp.Or(in.query.Get("region"), in.File.Regions[0].Name)
+	region := cmp.Or(in.query.Get("region"), in.Layout.Regions[0].Name)
 	return asJSON(Inspect(in.Client).Explain(r.Context(), region, q))
 }
 

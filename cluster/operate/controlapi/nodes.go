@@ -35,7 +35,7 @@ type Region struct {
 
 func (s *Server) listRegions(r request, _ none) (Regions, error) {
 	list := Regions{OnDemand: s.onDemand != nil}
-	for _, region := range r.cluster.Client().File.Regions {
+	for _, region := range r.cluster.Client().Layout.Regions {
 		if region.OnDemand && !region.Bootstrapped {
 			continue // still starting
 		}
@@ -91,7 +91,7 @@ func checkRepairsNoRole(r request, command string, targets []string) error {
 		return nil
 	}
 	for _, target := range targets {
-		region, ok := r.cluster.Client().File.Region(layout.RegionOf(target))
+		region, ok := r.cluster.Client().Layout.Region(layout.RegionOf(target))
 		if !ok || noderole.Of(target) == "" {
 			continue
 		}

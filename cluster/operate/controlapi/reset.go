@@ -24,7 +24,7 @@ func (s *Server) resetCluster(r request, _ none) (none, error) {
 // serveReset serves [ResetPath]. It has the API's access rule, except that it needs no Content-Type,
 // and reports errors as plain text.
 func (s *Server) serveReset(w http.ResponseWriter, r *http.Request) {
-	c, err := s.open(discard)
+	c, err := s.open(discardNote)
 	if err == nil {
 		err = checkSameOrigin(r)
 	}

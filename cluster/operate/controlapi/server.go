@@ -72,7 +72,7 @@ func NewGateway(
 		owner = lifecycle.New()
 	}
 	s := &Server{dir: config.Dir, program: program, reset: reset, onDemand: config.StartRegions, owner: owner}
-	c, err := s.open(discard) // loads the cluster, and ignores informational messages
+	c, err := s.open(discardNote) // loads the cluster, and ignores informational messages
 	if err != nil {
 		return nil, nil, err
 	}
@@ -154,7 +154,7 @@ func (s *Server) open(note func(string, ...any)) (*operate.Cluster, error) {
 	return operate.Open(string(s.dir), s.program, note)
 }
 
-func discard(string, ...any) {}
+func discardNote(string, ...any) {}
 
 // noteList collects the progress messages of one request, which may come from several goroutines.
 type noteList struct {
@@ -219,7 +219,7 @@ func (s *Server) routeHandler(rt route, allow accessRule) http.HandlerFunc {
 		if s.note != nil {
 			note = s.note
 		}
-		ctx := freshness.Print(r.Context(), discard)
+		ctx := freshness.Print(r.Context(), discardNote)
 		result, err := s.serve(rt, r.WithContext(ctx), allow, note)
 		writeNotices(ctx, w.Header())
 		notes.addTo(w.Header())

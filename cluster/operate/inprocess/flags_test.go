@@ -52,7 +52,7 @@ var flagCases = []struct {
 	}},
 	{args: "--regions eu-west-1", check: func(s *testServer) {
 		s.must(s.StartRegions(s.t.Context(), "us-west-2"))
-		s.want(strings.Join(s.Client().File.Names(), ",") == "eu-west-1", "only the listed Region")
+		s.want(strings.Join(s.Client().Layout.Names(), ",") == "eu-west-1", "only the listed Region")
 	}},
 	{args: "--consistency eventual", check: func(s *testServer) {
 		s.wantOutput("warning: --consistency eventual has no effect", "--eventual-consistency")
@@ -303,7 +303,7 @@ func (s *testServer) wantOutput(parts ...string) {
 // do sends a request for a route under /_meridian. Only the control API gets a Content-Type.
 func (s *testServer) do(method, route, body string) (status int, text string) {
 	s.t.Helper()
-	file := s.Client().File
+	file := s.Client().Layout
 	r, err := http.NewRequest(method, "http://"+file.Addr(file.Port)+"/_meridian"+route, strings.NewReader(body))
 	s.must(err)
 	if strings.HasPrefix(route, "/v1/") {

@@ -9,7 +9,7 @@ import (
 
 // serveNodeMetrics relays a node's /metrics, because nodes in memory have no port to scrape.
 func (c *Cluster) serveNodeMetrics(w http.ResponseWriter, r *http.Request) {
-	n, ok := c.Client().File.Node(r.PathValue("region") + "/" + r.PathValue("number"))
+	n, ok := c.Client().Layout.Node(r.PathValue("region") + "/" + r.PathValue("number"))
 	if !ok {
 		http.Error(w, "The cluster has no such node; GET /_meridian/ lists the nodes.", http.StatusNotFound)
 		return

@@ -21,7 +21,7 @@ func (c *Cluster) startRegions(ctx context.Context, names []string) error {
 	if err := context.Cause(c.runCtx); err != nil {
 		return err
 	}
-	file := c.Client().File
+	file := c.Client().Layout
 	var missing []string
 	for _, name := range names {
 		r, ok := file.Region(name)

@@ -97,7 +97,7 @@ func (s *testServer) wantLoggedKeys(file string, n int) {
 	s.t.Helper()
 	h, err := recording.Load(file)
 	s.must(err)
-	verdicts := clients.All(h, clients.Options{})
+	verdicts := clients.CheckAll(h, clients.Options{})
 	logged := verdicts[len(verdicts)-1]
 	if !logged.OK() {
 		s.t.Errorf("a correct server failed: %v", logged)

@@ -36,7 +36,7 @@ const (
 )
 
 func controlAPI(c *bubbletest.Cluster) *controlapi.Client {
-	file := c.Client().File
+	file := c.Client().Layout
 	return &controlapi.Client{URL: "http://" + file.Addr(file.Port), HTTP: c.HTTP}
 }
 

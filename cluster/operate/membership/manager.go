@@ -67,7 +67,7 @@ func (m *Manager) traceChange(name string) (end func()) {
 }
 
 func (m *Manager) client() *client.Client {
-	return &client.Client{Dir: m.Dir, File: m.File, Note: m.Logf, Network: m.Network}
+	return &client.Client{Dir: m.Dir, Layout: m.File, Note: m.Logf, Network: m.Network}
 }
 
 func (m *Manager) node(name string) process.Role { return process.Node(m.Dir, name) }

@@ -134,7 +134,7 @@ func (e *edit) readKey(
 ) (stored map[string]adminapi.KeySettings, known bool, err error) {
 	query := adminapi.SettingsQuery{Account: e.key.Account, KeyID: e.key.ID, Materials: e.editedMaterials()}
 	stored = map[string]adminapi.KeySettings{}
-	for _, region := range l.client.File.Names() {
+	for _, region := range l.client.Layout.Names() {
 		if !slices.Contains(e.was.Regions, region) && !slices.Contains(e.is.Regions, region) {
 			continue
 		}

@@ -240,7 +240,7 @@ func (s seeder) exists(ctx context.Context, k *Key) (bool, error) {
 	if k.Create.MultiRegion == nil {
 		return false, nil // the Region's leader detects single-Region duplicates
 	}
-	for _, r := range s.leaders.client.File.Regions {
+	for _, r := range s.leaders.client.Layout.Regions {
 		err := s.call(ctx, r.Name, "DescribeKey", &kmsapi.DescribeKeyRequest{KeyId: new(k.ID)}, nil)
 		if err == nil || client.IsAPIError(err, kmsapi.AccessDeniedException) { // a key policy may exclude the root
 			return true, nil

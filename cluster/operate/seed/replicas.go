@@ -39,7 +39,7 @@ func (s seeder) retryAfterRecovery(ctx context.Context, k *Key, step func() erro
 	unavailable := client.IsAPIError(err, kmsapi.NotFoundException) ||
 		client.IsAPIError(err, kmsapi.KMSInvalidStateException)
 	c := s.leaders.client
-	if !unavailable || !arn.IsMultiRegion(k.ID) || !converge.MayRecover(c.File.Regions) {
+	if !unavailable || !arn.IsMultiRegion(k.ID) || !converge.MayRecover(c.Layout.Regions) {
 		return err
 	}
 	s.replicas.awaitRecovery(ctx, c)
@@ -54,7 +54,7 @@ func (w *replicaWaits) awaitRecovery(ctx context.Context, c *client.Client) {
 			return nil, nil
 		}
 		defer w.recovered.Store(true)
-		return nil, converge.AwaitRecovery(ctx, c.File.Regions, c.Leader)
+		return nil, converge.AwaitRecovery(ctx, c.Layout.Regions, c.Leader)
 	})
 }
 

@@ -29,7 +29,7 @@ type Summary struct {
 // (the lag profile) do not apply to a key while Apply waits for its new replicas.
 func (f *File) Apply(ctx context.Context, c *client.Client) (s Summary, err error) {
 	workers := concurrency
-	if c.File.Fixed.IDs != "" { // the cluster generates reproducible IDs, which depend on the order of requests
+	if c.Layout.Fixed.IDs != "" { // the cluster generates reproducible IDs, which depend on the order of requests
 		workers = 1
 	}
 	leaders := NewLeaderCache(c)

@@ -7,10 +7,10 @@ import (
 	"github.com/meridian-kms/meridian/cluster/operate/controlapi"
 )
 
-// Header is the CSRF header that every console API request must carry. Its value is "1", or the
+// CSRFHeader is the CSRF header that every console API request must carry. Its value is "1", or the
 // access code from [controlapi.IssueAccessCode]. A cross-origin page cannot send it, because the
 // console grants no CORS preflight.
-const Header = "Meridian-Console"
+const CSRFHeader = "Meridian-Console"
 
 // contentSecurityPolicy restricts the page to same-origin resources and enforces Trusted Types
 // against XSS.
@@ -37,16 +37,17 @@ func withSecurityHeaders(next http.Handler) http.Handler {
 // of the control API: no code is needed while the development access keys work.
 func AllowsAnonymous(c *client.Client) bool { return !controlapi.AccessCodeRequired(c) }
 
-// authorize rejects cross-origin requests and requests without [Header]. Unless anonymous use is
+// authorize rejects cross-origin requests and requests without [CSRFHeader]. Unless anonymous use is
 // allowed, the header must hold the current access code.
 func (c *console) authorize(next http.HandlerFunc) http.HandlerFunc {
 	origin := http.NewCrossOriginProtection()
 	return func(w http.ResponseWriter, r *http.Request) {
 		asPost := r.WithContext(r.Context())
 		asPost.Method = http.MethodPost // CrossOriginProtection skips GET, but reads need protection too
-		token := r.Header.Get(Header)
+		token := r.Header.Get(CSRFHeader)
 		if token == "" || origin.Check(asPost) != nil {
-			const text = "Cross-origin requests are not allowed. API clients must send the header " + Header + ": 1."
+			const text = "Cross-origin requests are not allowed. API clients must send the header " +
+				CSRFHeader + ": 1."
 			writeError(w, http.StatusForbidden, text)
 			return
 		}

@@ -63,7 +63,7 @@ func TestCloseEndsLessonWithoutStartingNodes(t *testing.T) {
 		if len(runner.started) > 0 {
 			t.Errorf("started %v during shutdown", runner.started)
 		}
-		if w := serve(c, request("POST", host, Path+"act", partitionAction, Header, "1")); w.Code != http.StatusConflict {
+		if w := serve(c, request("POST", host, Path+"act", partitionAction, CSRFHeader, "1")); w.Code != http.StatusConflict {
 			t.Errorf("action after Close: %d %s", w.Code, w.Body)
 		}
 	})

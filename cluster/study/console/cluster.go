@@ -125,7 +125,7 @@ func (lc *liveCluster) Try(ctx context.Context, t *page.Try) (*page.Exchange, er
 	}
 	ctx, cancel := context.WithTimeout(ctx, tryTimeout)
 	defer cancel()
-	gateway := lc.File.Addr(lc.File.Port)
+	gateway := lc.Layout.Addr(lc.Layout.Port)
 	agent := []string{"User-Agent", "meridian-console"}
 	request, err := client.NewSignedRequest(ctx, gateway, t.Region, t.Call, t.Input, key, agent...)
 	if err != nil {
@@ -175,7 +175,7 @@ func (lc *liveCluster) OpenBackend(s *scenario.Scenario) (world.Backend, error) 
 // converge while a partition blocks the replication of the user's keys.
 func (lc *liveCluster) checkStartOf(ctx context.Context, s *scenario.Scenario) error {
 	needsAll := s.Nodes > 1
-	for _, region := range lc.File.Regions {
+	for _, region := range lc.Layout.Regions {
 		if !slices.Contains(s.Regions, region.Name) {
 			continue
 		}

@@ -68,7 +68,7 @@ const partitionAction = `{"do":"partition","at":["us-east-1","eu-west-1"]}`
 // Same-origin requests can inject a partition, observe it and heal it.
 func TestSameOriginRequests(t *testing.T) {
 	h, c := newConsole(t)
-	own := []string{Header, "1", "Sec-Fetch-Site", "same-origin", "Origin", "http://" + host}
+	own := []string{CSRFHeader, "1", "Sec-Fetch-Site", "same-origin", "Origin", "http://" + host}
 	if w := serve(h, request("POST", host, Path+"act", partitionAction, own...)); w.Code != 200 {
 		t.Fatalf("cut: %d %s", w.Code, w.Body)
 	}
@@ -107,12 +107,12 @@ func TestCrossOriginRequestsAreRejected(t *testing.T) {
 		"a sandboxed form":      request("POST", host, Path+"act", partitionAction, "Origin", "null"),
 		"a script":              request("GET", host, Path+"live", "", "Sec-Fetch-Site", "cross-site"),
 		"a script, old browser": request("GET", host, Path+"live", ""),
-		"a fetch, if allowed":   request("GET", host, Path+"live", "", Header, "1", "Origin", evil, "Sec-Fetch-Site", "cross-site"),
-		"a POST, if allowed":    request("POST", host, Path+"act", partitionAction, Header, "1", "Origin", evil, "Sec-Fetch-Site", "cross-site"),
-		"another port":          request("POST", host, Path+"act", partitionAction, Header, "1", "Origin", "http://localhost:3000", "Sec-Fetch-Site", "same-site"),
-		"another port, old":     request("GET", host, Path+"live", "", Header, "1", "Origin", "http://localhost:3000"),
-		"DNS rebinding: act":    request("POST", "evil.example:4566", Path+"act", partitionAction, Header, "1", "Origin", evil+":4566"),
-		"DNS rebinding: live":   request("GET", "evil.example:4566", Path+"live", "", Header, "1"),
+		"a fetch, if allowed":   request("GET", host, Path+"live", "", CSRFHeader, "1", "Origin", evil, "Sec-Fetch-Site", "cross-site"),
+		"a POST, if allowed":    request("POST", host, Path+"act", partitionAction, CSRFHeader, "1", "Origin", evil, "Sec-Fetch-Site", "cross-site"),
+		"another port":          request("POST", host, Path+"act", partitionAction, CSRFHeader, "1", "Origin", "http://localhost:3000", "Sec-Fetch-Site", "same-site"),
+		"another port, old":     request("GET", host, Path+"live", "", CSRFHeader, "1", "Origin", "http://localhost:3000"),
+		"DNS rebinding: act":    request("POST", "evil.example:4566", Path+"act", partitionAction, CSRFHeader, "1", "Origin", evil+":4566"),
+		"DNS rebinding: live":   request("GET", "evil.example:4566", Path+"live", "", CSRFHeader, "1"),
 		"no header: key":        request("GET", host, Path+"key?id=mrk-1234abcd12ab34cd56ef1234567890ab", ""),
 		"cross-site: play":      request("POST", host, Path+"play?name=rolling-restart", "", "Origin", evil, "Sec-Fetch-Site", "cross-site"),
 		"no header: moment":     request("GET", host, Path+"moment?at=1", ""),
@@ -120,12 +120,12 @@ func TestCrossOriginRequestsAreRejected(t *testing.T) {
 		"cross-site: try":       request("POST", host, Path+"try", `{"region":"us-east-1","call":"ListKeys","input":{}}`, "Origin", evil, "Content-Type", "text/plain"),
 		"cross-site: why":       request("POST", host, Path+"why", `{"region":"us-east-1"}`, "Origin", evil, "Content-Type", "text/plain"),
 		"DNS rebinding: page":   request("GET", "evil.example:4566", "/_meridian/", ""),
-		"CORS preflight":        request("OPTIONS", host, Path+"act", "", "Origin", evil, "Access-Control-Request-Method", "POST", "Access-Control-Request-Headers", Header),
+		"CORS preflight":        request("OPTIONS", host, Path+"act", "", "Origin", evil, "Access-Control-Request-Method", "POST", "Access-Control-Request-Headers", CSRFHeader),
 	} {
 		t.Run(name, func(t *testing.T) {
 			h, c := newConsole(t)
 			w := serve(h, r)
-			if w.Code < 400 || strings.Contains(w.Body.String(), c.File.ID) || strings.Contains(w.Body.String(), "us-east-1") {
+			if w.Code < 400 || strings.Contains(w.Body.String(), c.Layout.ID) || strings.Contains(w.Body.String(), "us-east-1") {
 				t.Errorf("unexpected response %d %s", w.Code, w.Body)
 			}
 			for header := range w.Header() {
@@ -158,15 +158,15 @@ func TestAccessRule(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			h, c := newConsole(t)
-			c.File.Listen, c.File.PublicCredentials = tt.listen, tt.publicCredentials
-			err := layout.WriteCluster(c.Dir, c.File)
+			c.Layout.Listen, c.Layout.PublicCredentials = tt.listen, tt.publicCredentials
+			err := layout.WriteCluster(c.Dir, c.Layout)
 			if tt.identity != "" {
 				err = errors.Join(err, layout.WriteText(c.Dir.IdentityFile(), []byte(tt.identity), 0o600))
 			}
 			if err != nil {
 				t.Fatal(err)
 			}
-			if w := serve(h, request("POST", host, Path+"act", partitionAction, Header, "1")); w.Code != tt.want {
+			if w := serve(h, request("POST", host, Path+"act", partitionAction, CSRFHeader, "1")); w.Code != tt.want {
 				t.Errorf("got %d %s, want %d", w.Code, w.Body, tt.want)
 			}
 		})
@@ -187,11 +187,11 @@ func TestIdentityFileRequiresCode(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, r := range []*http.Request{
-		request("GET", host, Path+"live", "", Header, "old"),
-		request("POST", host, Path+"act", partitionAction, Header, "1"), request("GET", host, Path+"live", "", Header, "1"), request("GET", host, Path+"key", "", Header, "1"),
-		request("GET", host, Path+"moment?at=1", "", Header, "1"), request("GET", host, Path+"calls", "", Header, "1"),
-		request("POST", host, Path+"try", `{}`, Header, "1"), request("POST", host, Path+"why", `{}`, Header, "1"),
-		request("POST", host, Path+"play?name=rolling-restart", "", Header, "1"),
+		request("GET", host, Path+"live", "", CSRFHeader, "old"),
+		request("POST", host, Path+"act", partitionAction, CSRFHeader, "1"), request("GET", host, Path+"live", "", CSRFHeader, "1"), request("GET", host, Path+"key", "", CSRFHeader, "1"),
+		request("GET", host, Path+"moment?at=1", "", CSRFHeader, "1"), request("GET", host, Path+"calls", "", CSRFHeader, "1"),
+		request("POST", host, Path+"try", `{}`, CSRFHeader, "1"), request("POST", host, Path+"why", `{}`, CSRFHeader, "1"),
+		request("POST", host, Path+"play?name=rolling-restart", "", CSRFHeader, "1"),
 	} {
 		if w := serve(h, r); w.Code != http.StatusUnauthorized || !strings.Contains(w.Body.String(), "`meridian console`") {
 			t.Errorf("%s returned %d %s", r.URL, w.Code, w.Body)
@@ -204,10 +204,10 @@ func TestIdentityFileRequiresCode(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if w := serve(h, request("POST", host, Path+"act", partitionAction, Header, code, "Sec-Fetch-Site", "cross-site")); w.Code != http.StatusForbidden {
+	if w := serve(h, request("POST", host, Path+"act", partitionAction, CSRFHeader, code, "Sec-Fetch-Site", "cross-site")); w.Code != http.StatusForbidden {
 		t.Errorf("another page that has the code: %d %s", w.Code, w.Body)
 	}
-	if w := serve(h, request("POST", host, Path+"act", partitionAction, Header, code)); w.Code != http.StatusOK {
+	if w := serve(h, request("POST", host, Path+"act", partitionAction, CSRFHeader, code)); w.Code != http.StatusOK {
 		t.Errorf("with the code: %d %s", w.Code, w.Body)
 	}
 }
@@ -264,7 +264,7 @@ func TestInvalidActionsAreRejected(t *testing.T) {
 		`{"do":"call","call":"Decrypt","at":["us-east-1"],"input":{}}`, `{"do":"call","call":"CreateKey","at":["us-east-1"]}`,
 		`{"do":"kill","at":["--all"]}`, `{"do":"heal","at":[],"more":1}`, `{"do":"` + strings.Repeat("x", page.MaxBody) + `"}`,
 	} {
-		w := serve(h, request("POST", host, Path+"act", act, Header, "1"))
+		w := serve(h, request("POST", host, Path+"act", act, CSRFHeader, "1"))
 		var resp struct{ Error string }
 		if json.Unmarshal(w.Body.Bytes(), &resp) != nil || w.Code != http.StatusBadRequest || resp.Error == "" {
 			t.Errorf("action %.80s: response = %d %s, want 400 with an error in JSON", act, w.Code, w.Body)
@@ -279,7 +279,7 @@ func TestInvalidActionsAreRejected(t *testing.T) {
 func TestUnavailableScenarios(t *testing.T) {
 	h, _ := newConsole(t)
 	var offers []lesson.Offer
-	if w := serve(h, request("GET", host, Path+"lessons", "", Header, "1")); json.Unmarshal(w.Body.Bytes(), &offers) != nil || len(offers) < 30 {
+	if w := serve(h, request("GET", host, Path+"lessons", "", CSRFHeader, "1")); json.Unmarshal(w.Body.Bytes(), &offers) != nil || len(offers) < 30 {
 		t.Fatalf("got %d lessons, want at least 30; response: %d %s", len(offers), w.Code, w.Body)
 	}
 	for _, o := range offers {
@@ -294,7 +294,7 @@ func TestUnavailableScenarios(t *testing.T) {
 		}
 	}
 	for _, name := range []string{"fence-a-lost-replica", "no-such-story"} {
-		if w := serve(h, request("POST", host, Path+"play?name="+name, "", Header, "1")); w.Code != http.StatusConflict || !strings.Contains(w.Body.String(), `"error":"`) {
+		if w := serve(h, request("POST", host, Path+"play?name="+name, "", CSRFHeader, "1")); w.Code != http.StatusConflict || !strings.Contains(w.Body.String(), `"error":"`) {
 			t.Errorf("playing %s: response = %d %s, want 409 with an error in JSON", name, w.Code, w.Body)
 		}
 	}
@@ -309,7 +309,7 @@ func TestLessonListWithoutDevelopmentKeys(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	w := serve(h, request("GET", host, Path+"lessons", "", Header, code))
+	w := serve(h, request("GET", host, Path+"lessons", "", CSRFHeader, code))
 	var offers []lesson.Offer
 	if err := json.Unmarshal(w.Body.Bytes(), &offers); err != nil || len(offers) == 0 {
 		t.Fatalf("response = %d %s, want a list of lessons", w.Code, w.Body)

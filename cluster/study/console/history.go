@@ -55,7 +55,7 @@ func dataIdentity(file *layout.Cluster) string {
 func (t *historyTail) follow(ctx context.Context, c *client.Client) (*page.History, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	logs := logIdentity(c.File) // changes when a Region is added, restored or reset
+	logs := logIdentity(c.Layout) // changes when a Region is added, restored or reset
 	tailing := false
 	if t.idleTimer != nil {
 		tailing = t.idleTimer.Reset(idleTimeout) // false if the timer has fired and stopped the tailing
@@ -77,7 +77,7 @@ func (t *historyTail) restart(ctx context.Context, c *client.Client) {
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	history := page.NewHistory(maxRecent)
-	history.Source = dataIdentity(c.File)
+	history.Source = dataIdentity(c.Layout)
 	t.faults = nil // the new history has no lines about faults yet
 	t.history = history
 	t.stop = cancel

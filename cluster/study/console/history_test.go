@@ -27,7 +27,7 @@ func TestHistoryRestartsAfterReset(t *testing.T) {
 	if follow() != before {
 		t.Error("the history restarted without a reset")
 	}
-	resp, err := http.Post("http://"+c.File.Addr(c.File.Port)+controlapi.Prefix+"/reset", "application/json", nil)
+	resp, err := http.Post("http://"+c.Layout.Addr(c.Layout.Port)+controlapi.Prefix+"/reset", "application/json", nil)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -191,7 +191,7 @@ func (p *listPage[T]) add(row T) {
 	p.Total++
 }
 
-func listRegions(r inspectRequest) (any, error) { return r.cluster.File.Names(), nil }
+func listRegions(r inspectRequest) (any, error) { return r.cluster.Layout.Names(), nil }
 
 // raftNode is a node's own view of its Raft state. If it does not respond, its role and its progress
 // are zero.
@@ -238,9 +238,9 @@ func listNodes(r inspectRequest) (any, error) {
 
 // raftGroups queries the nodes of all Regions concurrently.
 func raftGroups(r inspectRequest, faults []fault.Rule) []raftGroup {
-	groups := make([]raftGroup, len(r.cluster.File.Regions))
+	groups := make([]raftGroup, len(r.cluster.Layout.Regions))
 	var wg sync.WaitGroup
-	for i, region := range r.cluster.File.Regions {
+	for i, region := range r.cluster.Layout.Regions {
 		wg.Go(func() {
 			groups[i] = raftGroupOf(r.Context(), r.cluster, region)
 			groups[i].markPartitions(faults)
@@ -430,7 +430,7 @@ func getKey(r inspectRequest) (any, error) {
 			states[i] = exact // several records can share a timestamp
 		}
 	}
-	stored := newStoredKey(r.cluster.File.Names(), silent, states)
+	stored := newStoredKey(r.cluster.Layout.Names(), silent, states)
 	for i, s := range states {
 		if s.Known {
 			stored.Entries[s.Region] = r.raftIndexOf(&states[i])

@@ -169,9 +169,9 @@ func sameEvent(a, b *adminapi.Event) bool {
 
 // pull passes the new events of all Regions to the merger and returns their number by Region.
 func (ec *eventCache) pull(ctx context.Context, c *client.Client) map[string]int {
-	batches := make([][]adminapi.Event, len(c.File.Regions))
+	batches := make([][]adminapi.Event, len(c.Layout.Regions))
 	var wg sync.WaitGroup
-	for i, region := range c.File.Regions {
+	for i, region := range c.Layout.Regions {
 		wg.Go(func() {
 			cur := ec.cursors[region.Name]
 			node, head, err := connect(ctx, c, region)
@@ -202,7 +202,7 @@ func (ec *eventCache) drain() {
 // too large; refresh then rebuilds the index. It also restarts the timer that frees an unused index. The
 // caller holds mu.
 func (ec *eventCache) refresh(ctx context.Context, c *client.Client) (gaps []string) {
-	regions := c.File.Names()
+	regions := c.Layout.Names()
 	if ec.idleTimer == nil {
 		ec.idleTimer = time.AfterFunc(indexIdleTimeout, func() {
 			ec.mu.Lock()

@@ -33,7 +33,7 @@ func (c *eventCaches) cacheFor(r inspectRequest) *eventCache {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	logs := logIdentity(r.cluster.File)
+	logs := logIdentity(r.cluster.Layout)
 	if logs != c.logs || (c.byKey[key] == nil && len(c.byKey) == maxKeyCaches) {
 		c.logs = logs
 		c.byKey = map[string]*eventCache{}

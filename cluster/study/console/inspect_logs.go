@@ -77,7 +77,7 @@ type logWatcher struct {
 // beginLesson notes where each Region's log ends, so that the view can tell a lesson's entries from earlier ones.
 func (w *logWatcher) beginLesson(ctx context.Context, c *client.Client) {
 	start := map[string]uint64{}
-	for _, region := range c.File.Regions {
+	for _, region := range c.Layout.Regions {
 		for _, n := range raftGroupOf(ctx, c, region).Nodes {
 			start[region.Name] = max(start[region.Name], n.Commit)
 		}
@@ -97,7 +97,7 @@ func (w *logWatcher) rereadLogs(ctx context.Context, c *client.Client) {
 	}
 
 	var groups []raftGroup
-	for _, region := range c.File.Regions {
+	for _, region := range c.Layout.Regions {
 		groups = append(groups, raftGroupOf(ctx, c, region))
 	}
 	w.lastView.Logs = w.readLogs(ctx, c, groups)
@@ -136,7 +136,7 @@ func (w *logWatcher) getLogs(r inspectRequest) (raftLogs, error) {
 
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if identity := logIdentity(r.cluster.File); identity != w.identity {
+	if identity := logIdentity(r.cluster.Layout); identity != w.identity {
 		w.identity = identity
 		w.lastView = raftLogs{}
 	}
@@ -146,7 +146,7 @@ func (w *logWatcher) getLogs(r inspectRequest) (raftLogs, error) {
 		return w.lastView, nil
 	}
 
-	next.ElectionTimeoutMillis = r.cluster.File.ElectionTimeoutMillis
+	next.ElectionTimeoutMillis = r.cluster.Layout.ElectionTimeoutMillis
 	next.LessonStart = w.lessonStart
 	next.Logs = w.readLogs(ctx, r.cluster, next.Groups)
 	_, err = w.events.snapshot(r, func(ei *eventIndex, links *linkStates, _ []string) any {
@@ -189,7 +189,7 @@ func (w *logWatcher) readLogs(ctx context.Context, c *client.Client, groups []ra
 
 // readLog returns a node's current log, or else the last one seen.
 func (w *logWatcher) readLog(ctx context.Context, c *client.Client, n raftNode) nodeLog {
-	listed, _ := c.File.Node(n.Name)
+	listed, _ := c.Layout.Node(n.Name)
 	last := w.lastView.Logs[n.Name]
 	if last.raftID != listed.ID {
 		last = nodeLog{RaftTail: adminapi.RaftTail{Entries: []adminapi.RaftEntry{}}, raftID: listed.ID}

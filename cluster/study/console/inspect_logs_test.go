@@ -97,7 +97,7 @@ func TestRoleIsThatOfStatus(t *testing.T) {
 
 func TestLogOfStoppedNode(t *testing.T) {
 	_, c := newConsole(t)
-	listed := c.File.Regions[0].Nodes[0]
+	listed := c.Layout.Regions[0].Nodes[0]
 	var node raftNode
 	node.Name = listed.Name
 	node.State = view.Stopped

@@ -23,9 +23,9 @@ const (
 func queryNodes[T any](
 	ctx context.Context, c *client.Client, leadersOnly bool, query func(*adminapi.Client, context.Context) ([]T, error),
 ) []T {
-	responses := make([][]T, len(c.File.Regions))
+	responses := make([][]T, len(c.Layout.Regions))
 	var wg sync.WaitGroup
-	for i, region := range c.File.Regions {
+	for i, region := range c.Layout.Regions {
 		wg.Go(func() {
 			group := raftGroupOf(ctx, c, region)
 			ctx, cancel := context.WithTimeout(ctx, nodeTimeout)

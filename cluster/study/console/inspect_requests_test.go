@@ -27,7 +27,7 @@ func TestRequestFilters(t *testing.T) {
 			t.Fatal(err)
 		}
 		r.Close = true
-		r.Header.Set(Header, "1")
+		r.Header.Set(CSRFHeader, "1")
 		resp, err := http.DefaultClient.Do(r)
 		if err != nil {
 			t.Fatal(err)

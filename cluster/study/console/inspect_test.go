@@ -49,11 +49,11 @@ func TestInspectorRequiresConsoleAccess(t *testing.T) {
 		if w := serve(h, request(route[0], host, path, "")); w.Code != http.StatusForbidden {
 			t.Errorf("%v without the console header: %d %s", route, w.Code, w.Body)
 		}
-		if w := serve(h, request(route[0], host, path, "", Header, "1")); w.Code != http.StatusUnauthorized {
+		if w := serve(h, request(route[0], host, path, "", CSRFHeader, "1")); w.Code != http.StatusUnauthorized {
 			t.Errorf("%v without the access code: %d %s", route, w.Code, w.Body)
 		}
 	}
-	if w := serve(h, request("GET", host, inspectPath+"/api/nodes", "", Header, code)); w.Code != http.StatusOK {
+	if w := serve(h, request("GET", host, inspectPath+"/api/nodes", "", CSRFHeader, code)); w.Code != http.StatusOK {
 		t.Errorf("with the access code: %d %s", w.Code, w.Body)
 	}
 }
@@ -64,7 +64,7 @@ func TestInspectorRejectsInvalidQueries(t *testing.T) {
 		"events?page=0", "events?page=99999999999", "events?region=mars-1",
 		"record?region=us-east-1", "record?seq=1", "key?key=x", "events?cause=us-east-1/x",
 	} {
-		if w := serve(h, request("GET", host, inspectPath+"/api/"+route, "", Header, "1")); w.Code != http.StatusBadRequest {
+		if w := serve(h, request("GET", host, inspectPath+"/api/"+route, "", CSRFHeader, "1")); w.Code != http.StatusBadRequest {
 			t.Errorf("%s: response = %d %s, want 400", route, w.Code, w.Body)
 		}
 	}
@@ -72,7 +72,7 @@ func TestInspectorRejectsInvalidQueries(t *testing.T) {
 
 func TestInspectorReportsUnreadableLogs(t *testing.T) {
 	h, _ := newConsole(t)
-	w := serve(h, request("GET", host, inspectPath+"/api/events", "", Header, "1"))
+	w := serve(h, request("GET", host, inspectPath+"/api/events", "", CSRFHeader, "1"))
 	var list struct{ Gaps []string }
 	if err := json.Unmarshal(w.Body.Bytes(), &list); err != nil || len(list.Gaps) != 2 {
 		t.Errorf("want one gap per stopped Region, got %d %s", w.Code, w.Body)

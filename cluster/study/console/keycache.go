@@ -175,9 +175,9 @@ func (kc *keyCache) current(ctx context.Context, c *client.Client) view.Keys {
 		changed  []client.KeyName
 		reloaded bool
 		err      error
-	}, len(c.File.Regions))
+	}, len(c.Layout.Regions))
 	var wg sync.WaitGroup
-	for i, region := range c.File.Regions {
+	for i, region := range c.Layout.Regions {
 		rk, result := cmp.Or(kc.regions[region.Name], &regionKeys{}), &results[i]
 		kc.regions[region.Name] = rk
 		wg.Go(func() {
@@ -190,7 +190,7 @@ func (kc *keyCache) current(ctx context.Context, c *client.Client) view.Keys {
 	}
 	wg.Wait()
 
-	names := c.File.Names()
+	names := c.Layout.Names()
 	silent := []string{}
 	dirty := false
 	for i, result := range results {

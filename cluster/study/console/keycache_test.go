@@ -75,7 +75,7 @@ func TestKeyCacheReadsOnlyChangedKeys(t *testing.T) {
 	var cache keyCache
 	check := func(step string, lists, reads int) {
 		t.Helper()
-		node, head, err := connect(t.Context(), c, c.File.Regions[0])
+		node, head, err := connect(t.Context(), c, c.Layout.Regions[0])
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -84,7 +84,7 @@ func TestKeyCacheReadsOnlyChangedKeys(t *testing.T) {
 			t.Errorf("%s: %d listings and %d reads (error %v), want %d and %d", step, source.lists, source.reads, err, lists, reads)
 		}
 		held, silent := c.EveryKey(t.Context(), 0)
-		if got, want := cache.current(t.Context(), c), view.KeysOf(c.File.Names(), silent, held.States); !reflect.DeepEqual(got, want) {
+		if got, want := cache.current(t.Context(), c), view.KeysOf(c.Layout.Names(), silent, held.States); !reflect.DeepEqual(got, want) {
 			t.Errorf("%s: the cached table differs from a fresh listing", step)
 		}
 	}

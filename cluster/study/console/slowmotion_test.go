@@ -46,7 +46,7 @@ func TestSlowMotionLeavesOtherDelays(t *testing.T) {
 		{"POST", "play?name=one-replicate-key", "", off},
 		{"POST", "leave", "", on},
 	} {
-		w := serve(h, request(step.method, host, Path+step.path, step.body, Header, "1"))
+		w := serve(h, request(step.method, host, Path+step.path, step.body, CSRFHeader, "1"))
 		if w.Code != http.StatusOK {
 			t.Fatalf("%s %s: response = %d %s", step.method, step.path, w.Code, w.Body)
 		}

@@ -49,7 +49,7 @@ func (p *parser) parseCondition(words []string) (condition, error) {
 
 	text := strings.Join(words, " ")
 	if len(words) > 0 {
-		words = append([]string{p.qualify(words[0])}, words[1:]...)
+		words = append([]string{p.placeOf(words[0])}, words[1:]...)
 	}
 	switch {
 	case len(words) == 0:
@@ -242,7 +242,7 @@ type decryptCondition struct {
 }
 
 func (p *parser) parseDecrypt(words []string) (condition, error) {
-	c := decryptCondition{cipher: words[0], place: p.qualify(words[3]), wantSuccess: words[1] == "decrypts"}
+	c := decryptCondition{cipher: words[0], place: p.placeOf(words[3]), wantSuccess: words[1] == "decrypts"}
 	if at := slices.Index(words, "as"); at >= 4 && at < len(words)-1 {
 		c.caller = words[at+1]
 		if err := p.useCaller(c.caller); err != nil {

@@ -27,9 +27,9 @@ func (p *parser) parseFault(words []string) (action, error) {
 		return nil, err
 	}
 	for i, target := range f.Targets {
-		f.Targets[i] = p.qualify(target)
+		f.Targets[i] = p.placeOf(target)
 		if f.Spec.TakesLists() {
-			f.Targets[i] = mapMembers(target, p.qualify)
+			f.Targets[i] = mapMembers(target, p.placeOf)
 		}
 	}
 	if f.Spec.Name == "heal" && len(f.Targets) == 1 {
@@ -39,7 +39,7 @@ func (p *parser) parseFault(words []string) (action, error) {
 		return nil, err
 	}
 	if f.Spec.Network != "" {
-		p.faultEnds = append(p.faultEnds, faultspec.Key(f.Targets[0], f.Targets[1]))
+		p.faultLinks = append(p.faultLinks, faultspec.Key(f.Targets[0], f.Targets[1]))
 	}
 	if f.Spec.Network != "" {
 		return &faultAction{networkFault(f)}, nil
@@ -178,7 +178,7 @@ func (p *parser) newHeal(ends []string) (action, error) {
 		return &healAction{}, nil
 	}
 	a, b := ends[0], ends[1]
-	if faultspec.CheckHeal(a, b) != nil && !slices.Contains(p.faultEnds, faultspec.Key(a, b)) {
+	if faultspec.CheckHeal(a, b) != nil && !slices.Contains(p.faultLinks, faultspec.Key(a, b)) {
 		return nil, errors.New("no earlier fault has these roles, which an election moves: " +
 			"write the ends as that fault did, name the nodes, or write heal alone")
 	}

@@ -28,8 +28,8 @@ func mapMembers(list string, f func(place string) string) string {
 	return strings.Join(members, ",")
 }
 
-// qualify returns the place for a variable that holds a node, and any other word unchanged.
-func (p *parser) qualify(word string) string {
+// placeOf returns the place for a variable that holds a node, and any other word unchanged.
+func (p *parser) placeOf(word string) string {
 	if region, ok := p.nodeRegions[word]; ok {
 		return region + "/" + word
 	}
@@ -125,7 +125,7 @@ func (p *parser) savesNode(words []string) bool {
 	if len(words) < 3 { // invalid either way, as in "save $old=us-east-1/leader"
 		return noderole.Of(strings.Join(words, "")) != ""
 	}
-	first, _, _ := strings.Cut(p.qualify(words[2]), ".") // later in a path, a map's key can have a slash
+	first, _, _ := strings.Cut(p.placeOf(words[2]), ".") // later in a path, a map's key can have a slash
 	return strings.Contains(first, "/") || slices.Contains(p.s.Regions, first) || slices.Contains(noderole.All(), first)
 }
 
@@ -135,7 +135,7 @@ func (p *parser) parseSaveNode(words []string) (action, error) {
 	if err != nil {
 		return nil, errors.New("usage: save $name = REGION/leader, with only letters and digits in the name")
 	}
-	a := &saveNodeAction{name: name, place: p.qualify(word)}
+	a := &saveNodeAction{name: name, place: p.placeOf(word)}
 	region, _, _ := strings.Cut(a.place, "/")
 	err = p.checkNode(a.place)
 	if err != nil {

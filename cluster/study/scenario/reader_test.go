@@ -114,7 +114,7 @@ func TestSlowReader(t *testing.T) {
 }
 
 func TestSlowReaderOnRealNodes(t *testing.T) {
-	sizetest.Long(t, "soak PART=scenarios")
+	sizetest.OnRequest(t, "soak PART=scenarios")
 	for _, s := range library(t) {
 		t.Run(s.Name, func(t *testing.T) { readSlowlyOnRealNodes(t, s) })
 	}

@@ -50,7 +50,7 @@ func (p *parser) parseRequest(words []string) (action, error) {
 		return nil, errors.New("usage: in REGION OPERATION Field=value ... [as ACCOUNT|ROLE_ARN] [with LEVEL]")
 	}
 	c := &requestAction{place: words[0], operation: words[1], input: map[string]any{}, shorthand: map[string][]string{}}
-	c.place = p.qualify(c.place)
+	c.place = p.placeOf(c.place)
 	if err := p.checkPlace(c.place); err != nil {
 		return nil, err
 	}

@@ -25,7 +25,7 @@ type Scenario struct {
 	Name        string            // file name without the extension
 	Title       string            // one-line summary
 	Teaches     string            // one sentence on the behavior demonstrated
-	AWS         string            // relevant AWS documentation, as "page: summary"
+	AWSDocs     string            // relevant AWS documentation, as "page: summary"
 	Regions     []string          // defaults to DefaultRegions()
 	Nodes       int               // minimum number of nodes per Region
 	SkipReasons map[string]string // by backend name
@@ -52,7 +52,7 @@ type step struct {
 // none.
 func (s *Scenario) DocURL() string {
 	const documentation = "https://docs.aws.amazon.com/kms/latest/"
-	switch page := s.AWS[:max(0, strings.IndexAny(s.AWS, " :"))]; {
+	switch page := s.AWSDocs[:max(0, strings.IndexAny(s.AWSDocs, " :"))]; {
 	case strings.HasPrefix(page, "API_"):
 		return documentation + "APIReference/" + page + ".html"
 	case strings.HasSuffix(page, ".html"):

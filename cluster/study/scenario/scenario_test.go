@@ -64,8 +64,8 @@ func TestLibraryMetadata(t *testing.T) {
 		t.Errorf("got %d scenarios, want at least 30", len(all))
 	}
 	for _, s := range all {
-		if s.Title == "" || !strings.HasSuffix(s.Teaches, ".") || !strings.Contains(s.AWS, ": ") {
-			t.Errorf("%s: title %q, teaches %q, aws %q", s.Name, s.Title, s.Teaches, s.AWS)
+		if s.Title == "" || !strings.HasSuffix(s.Teaches, ".") || !strings.Contains(s.AWSDocs, ": ") {
+			t.Errorf("%s: title %q, teaches %q, aws %q", s.Name, s.Title, s.Teaches, s.AWSDocs)
 		}
 		if !slices.ContainsFunc(s.Parts(), func(p scenario.Part) bool { return p.IsTask }) {
 			t.Errorf("%s has no task for the viewer", s.Name)
@@ -280,7 +280,7 @@ func TestInThisProcess(t *testing.T) {
 	for _, s := range library(t) {
 		t.Run(s.Name, func(t *testing.T) {
 			if s.Name != "promote-during-a-partition" {
-				sizetest.Long(t, "soak PART=scenarios")
+				sizetest.OnRequest(t, "soak PART=scenarios")
 			}
 			checksLogs := slices.Contains(s.Needs(), world.RaftLogs)
 			w, err := live.InProcess(t.Context(), live.Options{Regions: s.Regions, Nodes: s.Nodes, ConnectRegions: checksLogs})

@@ -82,7 +82,7 @@ expect EncryptionAlgorithm = SYMMETRIC_DEFAULT`)
 func TestLibraryTerms(t *testing.T) {
 	paraphrase := regexp.MustCompile(`(?i)\b(lock(s|ed)?|opens|mend|news|goes dark|a copy|Virginia|Ireland|Sydney)\b`)
 	for _, s := range library(t) {
-		texts := []string{s.Title, s.Teaches, s.AWS}
+		texts := []string{s.Title, s.Teaches, s.AWSDocs}
 		for _, p := range s.Parts() {
 			texts = append(append(texts, p.Text, p.ButtonLabel, p.Explanation), p.Choices...)
 			if len(p.Choices) > 0 && p.Explanation == "" {

@@ -214,7 +214,7 @@ func (c *Cluster) CutPower(ctx context.Context, kept int, r *rand.Rand, names ..
 
 // KMS returns a KMS client for a Region that connects through the gateway.
 func (c *Cluster) KMS(region string) kmstest.User {
-	file := c.Client().File
+	file := c.Client().Layout
 	return kmstest.At(c.t, c.HTTP, region, file.Addr(file.Port))
 }
 

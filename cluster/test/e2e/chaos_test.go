@@ -16,7 +16,7 @@ import (
 // virtual time and cannot pause a process.
 func TestChaos(t *testing.T) {
 	skipIfShort(t)
-	sizetest.Long(t, "drills")
+	sizetest.OnRequest(t, "drills")
 	t.Parallel()
 	c := start(t, regions(), nodes)
 	workDir := t.TempDir()

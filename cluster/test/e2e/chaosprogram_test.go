@@ -165,7 +165,7 @@ func (r *programRun) wantNoLeftovers(t *testing.T, processes []net.Conn) {
 // depends on a request that meets a fault, the fault lasts until the program has met it.
 func TestChaosProgram(t *testing.T) {
 	skipIfShort(t)
-	sizetest.Long(t, "drills")
+	sizetest.OnRequest(t, "drills")
 	t.Parallel()
 	endlessOutage := []string{"--for", "1h", "--fault", "0s outage " + east + " for 1h"}
 	shortLatency := []string{"--for", "1s", "--fault", "0s latency " + east + " by 10ms for 1s"}

@@ -73,7 +73,7 @@ func (s *server) consoleRequest(t *testing.T, method, path, body string, out any
 	r, err := http.NewRequestWithContext(t.Context(), method,
 		"http://"+s.gatewayAddr()+console.Path+path, strings.NewReader(body))
 	ok(t, err)
-	r.Header.Set(console.Header, "1")
+	r.Header.Set(console.CSRFHeader, "1")
 	resp, err := http.DefaultClient.Do(r)
 	ok(t, err)
 	defer resp.Body.Close()

@@ -148,7 +148,7 @@ func (c *cluster) step(t *testing.T, step string) string {
 	r, err := http.NewRequestWithContext(t.Context(), method,
 		"http://"+c.gatewayAddr()+"/_meridian/"+path, strings.NewReader(body))
 	ok(t, err)
-	r.Header.Set(console.Header, "1")
+	r.Header.Set(console.CSRFHeader, "1")
 	if method != http.MethodDelete {
 		r.Header.Set("Content-Type", "application/json")
 	}

@@ -19,7 +19,7 @@ var retryable = regexp.MustCompile(`^aws kms (describe-key|decrypt|update-primar
 // their output with the page. "..." in the page is a wildcard.
 func TestDrill(t *testing.T) {
 	skipIfShort(t)
-	sizetest.Long(t, "drills")
+	sizetest.OnRequest(t, "drills")
 	sizetest.Needs(t, "aws")
 	text, err := os.ReadFile("../../../docs/region-loss.md")
 	ok(t, err)

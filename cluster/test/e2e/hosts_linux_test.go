@@ -32,7 +32,7 @@ import (
 // key must then still decrypt. The hosts start with the binary MERIDIAN_BEFORE if that is set.
 func TestNineMachines(t *testing.T) {
 	skipIfShort(t)
-	sizetest.Long(t, "")
+	sizetest.OnRequest(t, "")
 	sizetest.Needs(t, "ip")
 	sizetest.Needs(t, "iptables")
 	next := filepath.Join(t.TempDir(), "next")

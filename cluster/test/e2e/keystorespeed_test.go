@@ -29,7 +29,7 @@ import (
 // duration of each measurement.
 func TestKeyStoreSpeed(t *testing.T) {
 	skipIfShort(t)
-	sizetest.Long(t, "")
+	sizetest.OnRequest(t, "")
 	duration := sizetest.Duration(t, 3*time.Second)
 	const callers = 16
 	const host = "xks.example.com"

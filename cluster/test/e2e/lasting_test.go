@@ -17,7 +17,7 @@ import (
 // cannot show that, because the NATS client holds a mutex during the write.
 func TestLastingPartitionWithBacklog(t *testing.T) {
 	skipIfShort(t)
-	sizetest.Long(t, "lasting")
+	sizetest.OnRequest(t, "lasting")
 	const (
 		numKeys      = 160
 		policyBytes  = 8000 // fits one TLS record, because nats.go itself handles a write that fails halfway

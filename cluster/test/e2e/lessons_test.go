@@ -18,7 +18,7 @@ import (
 // commands marked "# fails:" must fail, with the error code given there.
 func TestLessonsTyped(t *testing.T) {
 	skipIfShort(t)
-	sizetest.Long(t, "")
+	sizetest.OnRequest(t, "")
 	sizetest.Needs(t, "aws")
 	c, workDir := start(t, regions(), nodes), t.TempDir()
 	script := "#!/bin/sh\n[ \"$1\" = up ] || exec " + program + " --data " + c.data + ` "$@"` + "\n"

@@ -37,7 +37,7 @@ type upgrade struct {
 // Regions at different feature levels.
 func TestMixedVersions(t *testing.T) {
 	skipIfShort(t)
-	sizetest.Long(t, "drills")
+	sizetest.OnRequest(t, "drills")
 	t.Parallel()
 	next := filepath.Join(t.TempDir(), "meridian-next")
 	ok(t, build(next, "-tags", "nextlevel"))

@@ -35,7 +35,7 @@ import (
 // that keeps the cluster between runs. The test logs timings but does not assert on them.
 func TestManyKeys(t *testing.T) {
 	skipIfShort(t)
-	sizetest.Long(t, "keys")
+	sizetest.OnRequest(t, "keys")
 	keys := sizetest.Budget(t, 1_000_000)
 	c := largeCluster(t, cmp.Or(os.Getenv("MERIDIAN_KEYS_IN"), filepath.Join(t.TempDir(), "cluster")), keys)
 	defer c.do(t, "down")

@@ -16,7 +16,7 @@ import (
 // that it is sealed, the Region must stay available, and `meridian unseal` must unseal the node.
 func TestSealedNodes(t *testing.T) {
 	skipIfShort(t)
-	sizetest.Long(t, "drills")
+	sizetest.OnRequest(t, "drills")
 	t.Parallel()
 	passphraseEnv := []string{rootlock.PassphraseVariable + "=correct horse battery staple"}
 	c := newCluster(t, 1, nodes)

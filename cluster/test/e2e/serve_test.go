@@ -225,11 +225,11 @@ func TestServePersistsData(t *testing.T) {
 // The AWS CLI must work against `meridian serve` with only the variables from `meridian env`.
 func TestServeWithAWSCLI(t *testing.T) {
 	skipIfShort(t)
-	sizetest.Long(t, "drills")
+	sizetest.OnRequest(t, "drills")
 	t.Parallel()
 	sizetest.Needs(t, "aws")
 	s := serve(t)
-	walk := exec.CommandContext(t.Context(), "bash", "-euo", "pipefail", "-c", s.do(t, "env")+`
+	script := exec.CommandContext(t.Context(), "bash", "-euo", "pipefail", "-c", s.do(t, "env")+`
 id=$(aws kms create-key --multi-region --query KeyMetadata.KeyId --output text)
 aws kms replicate-key --key-id $id --replica-region eu-west-1 --query ReplicaKeyMetadata.KeyState --output text
 # The replica's Region returns NotFoundException until it has received the key record.
@@ -237,8 +237,8 @@ state() { aws kms describe-key --region eu-west-1 --key-id $id --query KeyMetada
 until [ "$(state 2>/dev/null)" = Enabled ]; do sleep 0.1; done
 aws kms encrypt --key-id $id --plaintext fileb://<(printf hello) --query CiphertextBlob --output text | base64 -d >"$SEALED"
 aws kms decrypt --region eu-west-1 --ciphertext-blob "fileb://$SEALED" --query Plaintext --output text | base64 -d`)
-	walk.Env = append(cleanEnv(), "AWS_CONFIG_FILE=/dev/null", "AWS_SHARED_CREDENTIALS_FILE=/dev/null", "SEALED="+filepath.Join(t.TempDir(), "sealed"))
-	if out, err := walk.CombinedOutput(); err != nil || string(out) != "Creating\nhello" {
+	script.Env = append(cleanEnv(), "AWS_CONFIG_FILE=/dev/null", "AWS_SHARED_CREDENTIALS_FILE=/dev/null", "SEALED="+filepath.Join(t.TempDir(), "sealed"))
+	if out, err := script.CombinedOutput(); err != nil || string(out) != "Creating\nhello" {
 		t.Errorf("the script printed %q and ended with %v, want %q", out, err, "Creating\nhello")
 	}
 }

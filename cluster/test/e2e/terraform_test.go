@@ -37,7 +37,7 @@ func TestTerraform(t *testing.T) {
 	for _, lag := range []string{"instant", "aws-like"} {
 		t.Run(lag, func(t *testing.T) {
 			if lag != "instant" {
-				sizetest.Long(t, "programs SIZE=long")
+				sizetest.OnRequest(t, "programs SIZE=long")
 			}
 			t.Parallel()
 			terraformLifecycle(t, plugins, lag)

@@ -102,7 +102,7 @@ func TestUpgrade(t *testing.T) {
 // MERIDIAN_BEFORE is set) and the current binary.
 func TestReplicasKeepUp(t *testing.T) {
 	skipIfShort(t)
-	sizetest.Long(t, "")
+	sizetest.OnRequest(t, "")
 	keys := sizetest.Budget(t, 10_000)
 	for _, binary := range []string{previousBinary(), program} {
 		if binary != "" {

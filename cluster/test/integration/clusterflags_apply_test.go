@@ -174,7 +174,7 @@ func TestFinish(t *testing.T) {
 		finish := func(flags clusterflags.Flags, args, dropInAccount string, want ...string) {
 			t.Helper()
 			var printed notes
-			file := *server.Client().File
+			file := *server.Client().Layout
 			file.DropInAccount = dropInAccount
 			c := &operate.Cluster{Dir: server.Dir, File: &file, Program: server.Program, Note: printed.add}
 			must(t, load(&flags, args))

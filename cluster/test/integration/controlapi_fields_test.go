@@ -12,8 +12,8 @@ import (
 // `meridian describe` share.
 func TestKeyStateShowsEveryStoredField(t *testing.T) {
 	prepare := func(key *keyengine.Inspection) {
-		key.Local.Shared.Multi = true
-		key.Local.Shared.Rotation.Enabled = true
+		key.Local.Record.Multi = true
+		key.Local.Record.Rotation.Enabled = true
 		key.Local.Ready = 0 // a replica has either accepted or refused a handoff
 	}
 	view := func(key *keyengine.Inspection) any {
@@ -30,8 +30,8 @@ func TestKeyStateShowsEveryStoredField(t *testing.T) {
 	)
 	testkit.CheckFieldsAreUsed(t, prepare, view, map[string]string{
 		"Ref":                                identity,
-		"Local.Shared.KeyID":                 identity,
-		"Local.Shared.Partition":             identity,
+		"Local.Record.KeyID":                 identity,
+		"Local.Record.Partition":             identity,
 		"Local.Certificates.Gen":             protocol,
 		"Local.Certificates.GenBy":           protocol,
 		"Local.Certificates.Signature":       protocol,
@@ -44,24 +44,24 @@ func TestKeyStateShowsEveryStoredField(t *testing.T) {
 		"Local.Statuses.Held":                protocol,
 		"Local.Statuses.Reason":              protocol,
 		"Local.Statuses.Refused":             protocol,
-		"Local.Shared.Attempt":               protocol,
-		"Local.Shared.PendingSince":          protocol,
-		"Local.Shared.Confirmed":             protocol,
-		"Local.Shared.Handoff.Announced":     protocol,
-		"Local.Shared.Handoff.Attempt":       protocol,
-		"Local.Shared.Members.Init":          protocol,
-		"Local.Shared.Members.Life":          protocol,
-		"Local.Shared.PendingAt":             protocol,
-		"Local.Shared.RotateAt":              protocol,
+		"Local.Record.Attempt":               protocol,
+		"Local.Record.PendingSince":          protocol,
+		"Local.Record.Confirmed":             protocol,
+		"Local.Record.Handoff.Announced":     protocol,
+		"Local.Record.Handoff.Attempt":       protocol,
+		"Local.Record.Members.Init":          protocol,
+		"Local.Record.Members.Life":          protocol,
+		"Local.Record.PendingAt":             protocol,
+		"Local.Record.RotateAt":              protocol,
 		"Key.CreatedBy":                      caller,
-		"Local.Shared.Handoff.By":            caller,
-		"Local.Shared.Handoff.Caller":        caller,
+		"Local.Record.Handoff.By":            caller,
+		"Local.Record.Handoff.Caller":        caller,
 		"Key.ManagerKey":                     inAPI,
 		"Key.StoreID":                        inAPI,
 		"Local.Imports.Description":          inAPI,
 		"Local.Imports.Expires":              inAPI,
-		"Local.Shared.Materials.Description": inAPI,
-		"Local.Shared.Materials.Type":        inAPI,
+		"Local.Record.Materials.Description": inAPI,
+		"Local.Record.Materials.Type":        inAPI,
 		"Key.PolicyIDs":                      internal,
 		"Local.Imports.Lazy":                 internal,
 		"Local.Imports.Public":               internal,

@@ -112,7 +112,7 @@ func TestRecordedHistoryIsLinearizable(t *testing.T) {
 	if len(h.Entries) != 9 {
 		t.Errorf("%d calls were recorded", len(h.Entries))
 	}
-	v := clients.All(h, clients.Options{})[0]
+	v := clients.CheckAll(h, clients.Options{})[0]
 	if !v.OK() {
 		t.Errorf("the recording is not linearizable: %+v", v)
 	}
@@ -121,7 +121,7 @@ func TestRecordedHistoryIsLinearizable(t *testing.T) {
 	}
 	last := slices.IndexFunc(h.Entries, func(e history.Entry) bool { return e.Operation == "DescribeKey" && e.Response.Description == "three" })
 	h.Entries[last].Response.Description = "one"
-	if v := clients.All(h, clients.Options{})[0]; v.Violation == "" {
+	if v := clients.CheckAll(h, clients.Options{})[0]; v.Violation == "" {
 		t.Errorf("the checker missed a stale read: %+v", v)
 	}
 }

@@ -285,11 +285,11 @@ func TestCheckersIgnoreInjectedResponses(t *testing.T) {
 	kmstest.OK(t, err)
 	h, err := history.Read(bytes.NewReader(text))
 	kmstest.OK(t, err)
-	if v := clients.All(h, clients.Options{})[0]; !v.OK() || len(h.Injected) != 2 || len(h.Entries) != 4 {
+	if v := clients.CheckAll(h, clients.Options{})[0]; !v.OK() || len(h.Injected) != 2 || len(h.Entries) != 4 {
 		t.Errorf("%d entries and %d injected responses: %+v", len(h.Entries), len(h.Injected), v)
 	}
 	h.Entries = append(h.Entries, h.Injected...)
-	if v := clients.All(h, clients.Options{})[0]; v.OK() {
+	if v := clients.CheckAll(h, clients.Options{})[0]; v.OK() {
 		t.Error("the history passes even with the injected responses, so the test shows nothing")
 	}
 }

@@ -46,7 +46,7 @@ func TestVerdictCountsDirectRequests(t *testing.T) {
 		})
 
 		const want = "\n3 requests bypassed the recording"
-		if got := clients.Summary(clients.All(h, clients.Options{})); !strings.Contains(got, want) {
+		if got := clients.Summary(clients.CheckAll(h, clients.Options{})); !strings.Contains(got, want) {
 			t.Errorf("the summary is %q, want it to contain %q", got, want)
 		}
 	})

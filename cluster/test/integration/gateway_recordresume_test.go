@@ -96,7 +96,7 @@ func (f *restartFixture) wantViolation(want bool) {
 	f.t.Helper()
 	h, err := recording.Load(f.path)
 	kmstest.OK(f.t, err)
-	verdicts := clients.All(h, clients.Options{})
+	verdicts := clients.CheckAll(h, clients.Options{})
 	if got := strings.Contains(fmt.Sprint(verdicts), "VIOLATED"); got != want {
 		f.t.Errorf("found a violation: %t, want %t\n%v\n%s", got, want, verdicts, clients.Summary(verdicts))
 	}
@@ -107,7 +107,7 @@ func (f *restartFixture) wantChecked(want int) {
 	f.t.Helper()
 	h, err := recording.Load(f.path)
 	kmstest.OK(f.t, err)
-	verdicts := clients.All(h, clients.Options{})
+	verdicts := clients.CheckAll(h, clients.Options{})
 	if v := verdicts[len(verdicts)-1]; v.Checker != "logged" || v.Checked != want {
 		f.t.Errorf("the last verdict is\n%v\nwant logged with %d writes", v, want)
 	}

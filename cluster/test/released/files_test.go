@@ -124,7 +124,7 @@ func TestReleasedHistoriesPassCheckers(t *testing.T) {
 		if len(h.Entries) < 20 {
 			t.Errorf("history has %d requests, want at least 20", len(h.Entries))
 		}
-		for _, v := range clients.All(h, clients.Options{}) {
+		for _, v := range clients.CheckAll(h, clients.Options{}) {
 			if v.Violation != "" || v.Undecided != "" {
 				t.Error(v)
 			}

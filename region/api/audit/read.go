@@ -29,7 +29,7 @@ type Record struct {
 		Recipient   string `json:"recipientAccountId"`
 		RequestID   string `json:"requestID"`
 		ReadOnly    bool   `json:"readOnly"`
-		Source      string `json:"sourceIPAddress"`
+		SourceIP    string `json:"sourceIPAddress"`
 		UserAgent   string `json:"userAgent"`
 		SharedEvent string `json:"sharedEventID"`
 		Identity    struct {

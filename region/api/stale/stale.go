@@ -15,8 +15,8 @@ const PositionHeader = "X-Meridian-Stale-Position"
 // An Alternative is a response that differs from the current one, and that a request would have
 // received just before a log record was applied.
 type Alternative struct {
-	// Before is the record's sequence number.
-	Before uint64 `json:"before"`
+	// BeforeSeq is the record's sequence number.
+	BeforeSeq uint64 `json:"before"`
 	// Causes lists the operations in the record, which are several after a group commit. The steps
 	// of creating a replica or moving a primary count as ReplicateKey or UpdatePrimaryRegion in
 	// every Region.

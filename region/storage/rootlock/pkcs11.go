@@ -120,24 +120,24 @@ const (
 func (t *token) generate(_ context.Context, s Secrets) ([]byte, error) {
 	key := make([]byte, keyBytes)
 	_, _ = rand.Read(key) // crypto/rand.Read never fails
-	return key, t.use(s, true, func(module *pkcs11.Ctx, session pkcs11.SessionHandle, by pkcs11.ObjectHandle) error {
+	return key, t.use(s, true, func(module *pkcs11.Ctx, session pkcs11.SessionHandle, kek pkcs11.ObjectHandle) error {
 		none := make([]byte, ivBytes)
-		if err := t.seal(module, session, by, none, key); err != nil || !bytes.Equal(t.IV, none) {
+		if err := t.seal(module, session, kek, none, key); err != nil || !bytes.Equal(t.IV, none) {
 			return err
 		}
 		given := make([]byte, ivBytes) // the token used the zero IV as given, so retry with a random one
 		_, _ = rand.Read(given)
-		return t.seal(module, session, by, given, key)
+		return t.seal(module, session, kek, given, key)
 	})
 }
 
 // seal encrypts key in the token and stores the IV actually used. Some tokens generate their own
 // IV: CloudHSM writes it to the IV buffer, which must be zeroed, and Luna in FIPS mode appends it
 // after the ciphertext and tag.
-func (t *token) seal(module *pkcs11.Ctx, session pkcs11.SessionHandle, by pkcs11.ObjectHandle, iv, key []byte) error {
+func (t *token) seal(module *pkcs11.Ctx, session pkcs11.SessionHandle, kek pkcs11.ObjectHandle, iv, key []byte) error {
 	p := pkcs11.NewGCMParams(iv, nil, 8*tagBytes)
 	defer p.Free()
-	err := module.EncryptInit(session, []*pkcs11.Mechanism{pkcs11.NewMechanism(pkcs11.CKM_AES_GCM, p)}, by)
+	err := module.EncryptInit(session, []*pkcs11.Mechanism{pkcs11.NewMechanism(pkcs11.CKM_AES_GCM, p)}, kek)
 	if err != nil {
 		return err
 	}
@@ -152,10 +152,10 @@ func (t *token) seal(module *pkcs11.Ctx, session pkcs11.SessionHandle, by pkcs11
 }
 
 func (t *token) open(_ context.Context, s Secrets) (key []byte, err error) {
-	err = t.use(s, false, func(module *pkcs11.Ctx, session pkcs11.SessionHandle, by pkcs11.ObjectHandle) (err error) {
+	err = t.use(s, false, func(module *pkcs11.Ctx, session pkcs11.SessionHandle, kek pkcs11.ObjectHandle) (err error) {
 		p := pkcs11.NewGCMParams(t.IV, nil, 8*tagBytes)
 		defer p.Free()
-		err = module.DecryptInit(session, []*pkcs11.Mechanism{pkcs11.NewMechanism(pkcs11.CKM_AES_GCM, p)}, by)
+		err = module.DecryptInit(session, []*pkcs11.Mechanism{pkcs11.NewMechanism(pkcs11.CKM_AES_GCM, p)}, kek)
 		if err != nil {
 			return err
 		}

@@ -7,16 +7,16 @@ import (
 
 // Stats holds the store's metrics. Counters start at zero on Open.
 type Stats struct {
-	Seq     uint64        // sequence number of the last applied record
-	Entries uint64        // Raft entries applied, including those without a record
-	Batches uint64        // Pebble batches committed
-	Applied time.Duration // total time spent in Apply
+	Seq       uint64        // sequence number of the last applied record
+	Entries   uint64        // Raft entries applied, including those without a record
+	Batches   uint64        // Pebble batches committed
+	ApplyTime time.Duration // total time spent in Apply
 
 	DiskBytes       uint64 // SSTables, write-ahead log and obsolete files awaiting deletion
 	WALBytes        uint64
 	MemTableBytes   uint64
 	TableFiles      uint64
-	TopFiles        uint64 // number of L0 SSTables, which every read may have to check
+	L0Files         uint64 // number of L0 SSTables, which every read may have to check
 	ReadAmp         int
 	Flushes         uint64
 	Compactions     uint64
@@ -42,7 +42,7 @@ func (c *counters) recordApply(entries int, elapsed time.Duration) {
 func (s *pebbleStore) Stats() Stats {
 	out := Stats{
 		Seq: s.Meta().Seq, Entries: s.counters.entries.Load(), Batches: s.counters.batches.Load(),
-		Applied: time.Duration(s.counters.spent.Load()),
+		ApplyTime: time.Duration(s.counters.spent.Load()),
 	}
 	g := s.current.Load()
 	if !g.tryRef() {
@@ -57,7 +57,7 @@ func (s *pebbleStore) Stats() Stats {
 		out.TableFiles += uint64(m.Levels[i].TablesCount)
 		out.CompactionBytes += m.Levels[i].TableBytesCompacted
 	}
-	out.TopFiles, out.ReadAmp = uint64(m.Levels[0].TablesCount), m.ReadAmp()
+	out.L0Files, out.ReadAmp = uint64(m.Levels[0].TablesCount), m.ReadAmp()
 	out.Flushes, out.Compactions = uint64(m.Flush.Count), uint64(m.Compact.Count)
 	out.CacheBytes = uint64(m.BlockCache.Size)
 	out.CacheHits = uint64(m.BlockCache.Hits)

@@ -116,7 +116,7 @@ func (r *region) drainRelay(peer int, events []relay.Event) (all []*message) {
 			default: // an update
 				all = append(all, r.model.updateVariants(*m)...)
 				ack := &relay.Response{
-					From: peerName, ID: m.ID, Life: state.Life(peerName), Version: r.key.Shared.Version,
+					From: peerName, ID: m.ID, Life: state.Life(peerName), Version: r.key.Record.Version,
 				}
 				events = append(events, ack)
 			}

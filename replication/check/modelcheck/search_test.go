@@ -107,7 +107,7 @@ func TestDenialsAreReached(t *testing.T) {
 // TestExhaustive runs the searches that are too slow for every test run. The mutant table in
 // keyengine/family refers to them by name.
 func TestExhaustive(t *testing.T) {
-	sizetest.Long(t, "soak PART=modelcheck")
+	sizetest.OnRequest(t, "soak PART=modelcheck")
 	const bounded = 25_000 // searches with restores are too large to complete
 	two, three := SuiteRegions()[:2], SuiteRegions()[:3]
 	sequences := func(setup, alphabet string, maxStates int) Config {
@@ -206,7 +206,7 @@ func TestNewPrimaryKnowsItsReplicasExist(t *testing.T) {
 	for _, r := range x.model.regions {
 		for c, result := range r.calls {
 			if strings.Contains(result.response.Message, "creating") {
-				t.Fatalf("%v at key record %v reports an Enabled replica as creating", c, r.key.Shared.Version)
+				t.Fatalf("%v at key record %v reports an Enabled replica as creating", c, r.key.Record.Version)
 			}
 		}
 	}

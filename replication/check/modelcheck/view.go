@@ -58,16 +58,16 @@ func (sr *search) views(at *regions, keys []Key) []View {
 		v := View{Region: r.name(), Summary: "nothing"}
 		if !sr.outage.down[i] && r.key.Live() {
 			v.Primary = r.key.ReportedPrimary()
-			for _, m := range r.key.Shared.Members {
+			for _, m := range r.key.Record.Members {
 				if !m.Gone && m.Region != v.Primary {
 					v.Replicas = append(v.Replicas, m.Region)
 				}
 			}
-			v.Rotating = r.key.Shared.RotatingOnDemand()
+			v.Rotating = r.key.Record.RotatingOnDemand()
 			v.Details = sr.details(&v, keys)
 			sr.probeUses(&v, at, r)
 			sr.probe(&v, at, r)
-			v.Summary = v.summarize(uses[r.key.Shared.Usage])
+			v.Summary = v.summarize(uses[r.key.Record.Usage])
 		}
 		views = append(views, v)
 	}
@@ -108,7 +108,7 @@ func (sr *search) details(v *View, keys []Key) (details []string) {
 
 // probeUses adds to v whether Region r accepts each cryptographic operation.
 func (sr *search) probeUses(v *View, at *regions, r *region) {
-	for _, operation := range uses[r.key.Shared.Usage] {
+	for _, operation := range uses[r.key.Record.Usage] {
 		c := Call{Region: r.name(), Operation: operation}
 		if r.key.Allows(operation) == nil && sr.authorize(at, c) == nil {
 			v.Accepts = append(v.Accepts, operation)
@@ -116,7 +116,7 @@ func (sr *search) probeUses(v *View, at *regions, r *region) {
 			v.Rejects = append(v.Rejects, operation)
 		}
 	}
-	if r.key.Shared.Spec == keyspec.SymmetricDefault {
+	if r.key.Record.Spec == keyspec.SymmetricDefault {
 		expectation := "expect error"
 		if r.key.Allows("Encrypt") == nil {
 			expectation = "expect CiphertextBlob exists"

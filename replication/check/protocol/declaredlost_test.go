@@ -31,7 +31,7 @@ func TestOnlyAFenceExcusesASecondPrimary(t *testing.T) {
 			s.checker.Restored("A", &backup, []string{"A", "B"}, true)
 			findings := s.checker.Decided("A", tc.operation, events)
 
-			r := backup.Shared
+			r := backup.Record
 			r.Version = family.Version{Gen: 1<<16 | 2, GenBy: "A", Epoch: 2, Seq: 1}
 			findings = append(findings, s.checker.Decided("A", "Tick", []family.Event{family.PrimaryResumed{Record: r}})...)
 			if tc.allowed != (len(findings) == 0) {

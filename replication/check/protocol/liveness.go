@@ -29,7 +29,7 @@ func (c *Checker) LivenessViolations() []Finding {
 	}
 	primary := &primaries[0].local
 	// Each replica in the primary's key record (Shared) must exist, unless it is marked as deleted (Gone).
-	for _, listed := range primary.Shared.Members {
+	for _, listed := range primary.Record.Members {
 		state := c.member(listed.Region).local.State
 		if !listed.Gone && (state == family.None || state == family.Deleted) {
 			c.fail(MembersKnown, primaries[0], "still lists the replica in %s (incarnation %v), whose state is %v",
@@ -47,12 +47,12 @@ func (c *Checker) LivenessViolations() []Finding {
 	// A rotation is in progress if a client has requested one, or if generated key material awaits activation.
 	// Imported (External) material can stay pending for as long as the client likes. A rotation can also have a
 	// configured minimum duration, and waiting for that to pass is not a lack of progress.
-	rotationRequested := primary.Shared.RotateAt != 0
-	generatedMaterialPending := !primary.Shared.Pending.IsZero() && !primary.Shared.External()
+	rotationRequested := primary.Record.RotateAt != 0
+	generatedMaterialPending := !primary.Record.Pending.IsZero() && !primary.Record.External()
 	_, waitsOnlyForClock := family.RotationEnd(primaries[0].region, primary)
 	if (rotationRequested || generatedMaterialPending) && !waitsOnlyForClock {
 		c.fail(RotationCompletes, primaries[0], "rotation to key material %s is still pending",
-			short(primary.Shared.Pending))
+			short(primary.Record.Pending))
 	}
 	return c.findings
 }
@@ -73,19 +73,19 @@ func (c *Checker) checkObligations() {
 // checkConverged checks that a live copy of the key has caught up with the primary's state s.
 func (c *Checker) checkConverged(m *member, s *family.MemberState) {
 	l := &m.local
-	lacksMaterial := len(l.Held) != len(s.Shared.Materials) && !l.Shared.External()
+	lacksMaterial := len(l.Held) != len(s.Record.Materials) && !l.Record.External()
 	unfinished := !l.Complete || l.State == family.Creating
 	switch {
 	case l.Suspended:
 		c.fail(NothingStuck, m, "the key is still suspended, waiting for Regions %v", l.Awaits)
-	case l.Shared.Version != s.Shared.Version || lacksMaterial:
+	case l.Record.Version != s.Record.Version || lacksMaterial:
 		c.fail(SharedPropertiesConverge, m, "has key record %v and %d materials, but the primary has %v and %d",
-			l.Shared.Version, len(l.Held), s.Shared.Version, len(s.Shared.Materials))
+			l.Record.Version, len(l.Held), s.Record.Version, len(s.Record.Materials))
 	case l.Updating || (unfinished && !c.allMaterialLost(s)):
 		c.fail(NothingStuck, m, "the key is stuck: state %v, updating %v, complete %v", l.State, l.Updating, l.Complete)
 	}
 	for _, id := range c.used {
-		if !m.local.Shared.External() && !m.holds(id) {
+		if !m.local.Record.External() && !m.holds(id) {
 			c.fail(DecryptAnywhere, m, "still lacks key material %s after healing", short(id))
 		}
 	}
@@ -94,6 +94,6 @@ func (c *Checker) checkConverged(m *member, s *family.MemberState) {
 // allMaterialLost reports whether the key has no current material and no Region holds any to
 // recover.
 func (c *Checker) allMaterialLost(s *family.MemberState) bool {
-	canSupply := func(m *member) bool { return m.local.Shared.External() || len(m.local.Held) > 0 }
-	return s.Shared.Current.IsZero() && !slices.ContainsFunc(c.members, canSupply)
+	canSupply := func(m *member) bool { return m.local.Record.External() || len(m.local.Held) > 0 }
+	return s.Record.Current.IsZero() && !slices.ContainsFunc(c.members, canSupply)
 }

@@ -66,8 +66,8 @@ func (f *fixture) sync() {
 // send delivers one Region's key record and status to another Region.
 func (f *fixture) send(from, to string) {
 	l := f.locals[from]
-	if l.Shared.Writer == from {
-		f.do(to, family.ReceiveRecord{Record: l.Shared, Materials: l.Held})
+	if l.Record.Writer == from {
+		f.do(to, family.ReceiveRecord{Record: l.Record, Materials: l.Held})
 	}
 	f.do(to, family.FinishCreate{})
 	if family.SendsStatusTo(from, l) == to {
@@ -92,7 +92,7 @@ func (f *fixture) createReplicated() {
 
 // next returns the next version of Region A's key record, modified by change if that is non-nil.
 func (f *fixture) next(change func(*family.Record)) family.Record {
-	r := f.locals["A"].Shared
+	r := f.locals["A"].Record
 	r.Version.Seq++
 	r.Writer = "A"
 	r.Members, r.Materials = slices.Clone(r.Members), slices.Clone(r.Materials)
@@ -111,7 +111,7 @@ func TestValidLifecycle(t *testing.T) {
 	s.sync()
 	s.do("A", family.UpdatePrimary{To: "B"})
 	s.sync()
-	if p := s.locals["A"].Shared.Primary; p != "B" || s.locals["B"].Shared.Current != material(2) {
+	if p := s.locals["A"].Record.Primary; p != "B" || s.locals["B"].Record.Current != material(2) {
 		t.Fatalf("the primary is %s", p)
 	}
 	s.do("A", family.ScheduleDeletion{WindowDays: 7})
@@ -156,7 +156,7 @@ func TestIndependentKeysWithOneID(t *testing.T) {
 		t.Errorf("audited keys = %v, want 2", r.Keys)
 	}
 
-	s.inject("C", "ReceiveRecord", family.RecordAccepted{Record: s.locals["A"].Shared})
+	s.inject("C", "ReceiveRecord", family.RecordAccepted{Record: s.locals["A"].Record})
 	if s.audit(t).OK {
 		t.Error("the audit passed, although one key has replaced the other")
 	}
@@ -185,15 +185,15 @@ func TestReturnAfterDeletion(t *testing.T) {
 	s.sync()
 	b := s.locals["B"]
 	if !family.IsPrimary("B", b) {
-		t.Errorf("B is not the primary; its key record names %s", b.Shared.Primary)
+		t.Errorf("B is not the primary; its key record names %s", b.Record.Primary)
 	}
 	if b.State != family.Enabled {
 		t.Errorf("B's state = %v, want %v", b.State, family.Enabled)
 	}
-	if b.Shared.Current != material(1) {
-		t.Errorf("B's current material = %v, want %v", b.Shared.Current, material(1))
+	if b.Record.Current != material(1) {
+		t.Errorf("B's current material = %v, want %v", b.Record.Current, material(1))
 	}
-	if !s.locals["A"].Shared.Lists("B", b.Inc) {
+	if !s.locals["A"].Record.Lists("B", b.Inc) {
 		t.Errorf("A's key record does not list B's incarnation %v", b.Inc)
 	}
 	if found := s.checker.LivenessViolations(); len(found) != 1 || found[0].Invariant != protocol.NothingStuck {
@@ -229,9 +229,9 @@ func TestInjectedViolations(t *testing.T) {
 		inject func(s *fixture)
 	}{
 		{"another record of the same version", protocol.SingleWriter, func(f *fixture) {
-			r := f.locals["A"].Shared
+			r := f.locals["A"].Record
 			r.Rotation.Enabled = true
-			f.locals["B"].Shared.Version.Seq-- // pretend that B has not received this version
+			f.locals["B"].Record.Version.Seq-- // pretend that B has not received this version
 			f.inject("B", "ReceiveRecord", family.RecordAccepted{Record: r})
 		}},
 		{"a version written twice", protocol.SingleWriter, func(f *fixture) {
@@ -252,7 +252,7 @@ func TestInjectedViolations(t *testing.T) {
 			f.inject("B", "ReceiveRecord", family.RecordAccepted{Record: f.next(nil)})
 		}},
 		{"an older record", protocol.VersionMonotone, func(f *fixture) {
-			r := f.locals["B"].Shared
+			r := f.locals["B"].Record
 			f.do("A", family.SetRotation{Rotation: family.Rotation{Enabled: true, PeriodDays: 90}})
 			f.sync()
 			f.inject("B", "ReceiveRecord", family.RecordAccepted{Record: r})
@@ -290,7 +290,7 @@ func TestInjectedViolations(t *testing.T) {
 		{"a deleted replica reappears", protocol.NoResurrection, func(f *fixture) {
 			inc := f.locals["B"].Inc
 			f.inject("B", "RunDue", family.KeyDeleted{})
-			f.inject("B", "ReceiveRecord", family.ReplicaCreated{Record: f.locals["A"].Shared, Inc: inc})
+			f.inject("B", "ReceiveRecord", family.ReplicaCreated{Record: f.locals["A"].Record, Inc: inc})
 		}},
 		{"an event while updating", protocol.UpdatingIsFrozen, func(f *fixture) {
 			f.do("A", family.UpdatePrimary{To: "B"})
@@ -306,7 +306,7 @@ func TestInjectedViolations(t *testing.T) {
 			f.do("B", family.Tick{})
 			f.do("A", family.ReceiveStatus{Status: family.StatusOf("B", f.locals["B"])})
 			f.do("A", family.Replicate{To: "B"})
-			f.do("B", family.ReceiveRecord{Record: f.locals["A"].Shared})
+			f.do("B", family.ReceiveRecord{Record: f.locals["A"].Record})
 			f.inject("B", "EnableKey", family.KeyEnabled{})
 		}},
 		{"enabled without the current material", protocol.CryptoContinuity, func(f *fixture) {
@@ -327,7 +327,7 @@ func TestInjectedViolations(t *testing.T) {
 		}},
 		{"a new replica that arrives disabled", protocol.IndependentStaysLocal, func(f *fixture) {
 			f.do("A", family.Replicate{To: "C"})
-			r := f.locals["A"].Shared
+			r := f.locals["A"].Record
 			f.inject("C", "ReceiveRecord", family.ReplicaCreated{Record: r, Inc: r.Version}, family.KeyDisabled{})
 		}},
 		{"a message that changes tags", protocol.IndependentStaysLocal, func(f *fixture) {

@@ -6,14 +6,14 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/family"
 )
 
-func (s *simulation) external(r, k int) bool { return s.local(r, k).Shared.External() }
+func (s *simulation) external(r, k int) bool { return s.local(r, k).Record.External() }
 
 // handleMaterial issues a random command that imports or deletes key material for key k in Region
 // r.
 func (s *simulation) handleMaterial(r, k int) {
 	l := s.local(r, k)
 	switch x := s.rng.IntN(12); {
-	case x < 3 && l.Shared.Pending.IsZero():
+	case x < 3 && l.Record.Pending.IsZero():
 		c := family.ImportMaterial{Import: s.importOf(s.newMaterial(k)), New: true}
 		s.submit(r, k, "Import (new)", c)
 	case x < 10:
@@ -21,7 +21,7 @@ func (s *simulation) handleMaterial(r, k int) {
 	case x < 11:
 		id := family.MaterialID{}
 		if s.rng.IntN(2) == 0 {
-			id = l.Shared.Pending
+			id = l.Record.Pending
 		}
 		s.submit(r, k, "DeleteMaterial", family.DeleteMaterial{Material: id})
 	default: // import material that does not belong to this key
@@ -47,8 +47,8 @@ func (s *simulation) importMissing(k int) {
 		if !s.regions[r].up || !l.Live() || s.rng.IntN(4) == 0 {
 			continue
 		}
-		for i := range l.Shared.Materials {
-			if id := l.Shared.Materials[i].ID; !slices.Contains(l.Held, id) {
+		for i := range l.Record.Materials {
+			if id := l.Record.Materials[i].ID; !slices.Contains(l.Held, id) {
 				c := family.ImportMaterial{Import: s.importOf(id)}
 				c.Import.Description = regionNames[r]
 				s.submit(r, k, "Import (again)", c)

@@ -279,7 +279,7 @@ func (m *mirror) converged() {
 			if !l.Live() {
 				continue
 			}
-			record := canonical.Marshal(l.Shared)
+			record := canonical.Marshal(l.Record)
 			if m.seen["records compared"]++; first == nil {
 				first = record
 			}

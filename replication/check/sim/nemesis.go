@@ -73,7 +73,7 @@ func (s *simulation) failOver(r int) {
 				continue
 			case s.isPrimary(other, k):
 				s.submit(other, k, "FenceLost", family.FenceLost{Region: regionNames[r]})
-			case l.Shared.Primary == regionNames[r]:
+			case l.Record.Primary == regionNames[r]:
 				s.submit(other, k, "ForcePromote", family.ForcePromote{})
 			}
 			break
@@ -129,7 +129,7 @@ func (s *simulation) create(r, k int) {
 	if origin != family.OriginExternal {
 		c.Material = s.newMaterial(k)
 	}
-	for errors.Is(s.apply(r, k, c), errLost) && s.local(r, k).Shared.Version.IsZero() {
+	for errors.Is(s.apply(r, k, c), errLost) && s.local(r, k).Record.Version.IsZero() {
 		s.tracef("the client retries")
 	}
 }
@@ -219,12 +219,12 @@ func (s *simulation) submit(r, k int, name string, c family.Command) {
 	if s.trace != nil {
 		s.tracef("%s key %d: %s %+v", regionNames[r], k, name, c)
 	}
-	version := s.local(r, k).Shared.Version
+	version := s.local(r, k).Record.Version
 	state := s.local(r, k).State
 	err := s.apply(r, k, c)
 	if errors.Is(err, errLost) { // the leader was lost, and the command may or may not have been applied
 		givesUp := s.rng.IntN(2) == 0
-		applied := s.local(r, k).Shared.Version != version || s.local(r, k).State != state
+		applied := s.local(r, k).Record.Version != version || s.local(r, k).State != state
 		if givesUp || applied { // a retry of an applied command would be deduplicated
 			return
 		}
@@ -277,12 +277,12 @@ func (s *simulation) notifySettingsChanged() {
 // tickKey runs the timed work that is due for key k in Region r.
 func (s *simulation) tickKey(r, k int) {
 	l := s.local(r, k)
-	if l.Shared.Version.IsZero() {
+	if l.Record.Version.IsZero() {
 		return
 	}
 	at, expires := family.Expiry(l)
 	expired := expires && s.now >= at
-	inHandoff := l.Shared.Handoff != nil || l.Ready > 0
+	inHandoff := l.Record.Handoff != nil || l.Ready > 0
 	mayHaveWork := l.State == family.PendingDeletion || expired || inHandoff ||
 		s.rotationDue(r, k) || family.CanResume(regionNames[r], l)
 	if mayHaveWork {
@@ -291,7 +291,7 @@ func (s *simulation) tickKey(r, k int) {
 			s.fail(protocol.RotationCompletes, "%s key %d: the rotation outlasts its duration", regionNames[r], k)
 		}
 	}
-	schedule := l.Shared.Rotation
+	schedule := l.Record.Rotation
 	scheduled := schedule.Enabled && schedule.NextAt > 0 && s.now >= schedule.NextAt
 	if scheduled && s.isPrimary(r, k) && l.State == family.Enabled {
 		s.submit(r, k, "Rotate (automatic)", family.Rotate{Material: s.newMaterial(k), Type: family.Automatic})

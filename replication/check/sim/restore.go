@@ -40,8 +40,8 @@ func (s *simulation) restore(r int) {
 		m := &g.keys[k]
 		*m = member{local: g.backup.keys[k]}
 		s.checkers[k].Restored(regionNames[r], &m.local, regionNames[:], true)
-		if m.local.Shared.Multi { // as keyengine.LifeBegun does
-			e := family.FamilySuspended{Awaits: family.UnfencedPeers(regionNames[r], regionNames[:], &m.local.Shared)}
+		if m.local.Record.Multi { // as keyengine.LifeBegun does
+			e := family.FamilySuspended{Awaits: family.UnfencedPeers(regionNames[r], regionNames[:], &m.local.Record)}
 			s.coverage["FamilySuspended"]++
 			family.Evolve(regionNames[r], &m.local, e)
 		}

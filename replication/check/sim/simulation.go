@@ -181,9 +181,9 @@ var aboutKey = regexp.MustCompile(`^\w key (\d)`)
 func (s *simulation) traceEnd() {
 	for k := range keyCount {
 		for r, name := range regionNames {
-			if l := s.local(r, k); !l.Shared.Version.IsZero() {
+			if l := s.local(r, k); !l.Record.Version.IsZero() {
 				s.tracef("%s key %d  in the end: %s; its primary is %s",
-					name, k, family.StatusOf(name, l), l.Shared.Primary)
+					name, k, family.StatusOf(name, l), l.Record.Primary)
 			}
 		}
 	}
@@ -270,7 +270,7 @@ func (s *simulation) evolve(r, k int, events []family.Event) {
 			s.tracef("%s key %d  %s", regionNames[r], k, family.Describe(e))
 		}
 		family.Evolve(regionNames[r], l, e)
-		if p, ok := e.(family.PrimaryResumed); ok && len(p.Record.Materials) < len(before.Shared.Materials) {
+		if p, ok := e.(family.PrimaryResumed); ok && len(p.Record.Materials) < len(before.Record.Materials) {
 			s.count("material lost with a history")
 		}
 	}

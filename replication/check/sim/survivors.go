@@ -20,7 +20,7 @@ func (s *simulation) convergeWithoutPrimary() {
 	promoted := order[i]
 
 	s.startConverging()
-	s.outage(indexOf(s.local(promoted, k).Shared.Primary))
+	s.outage(indexOf(s.local(promoted, k).Record.Primary))
 	s.count("fault: Region stays lost")
 	s.submit(promoted, k, "ForcePromote", family.ForcePromote{})
 	if s.rng.IntN(2) == 0 { // the next leader must derive its work from the stored state
@@ -47,13 +47,13 @@ func (s *simulation) survivorBehind(k int) string {
 		if !s.isPrimary(p, k) {
 			continue
 		}
-		record := &s.local(p, k).Shared
+		record := &s.local(p, k).Record
 		for _, r := range survivors {
 			l := s.local(r, k)
 			switch {
-			case l.Shared.Version != record.Version:
+			case l.Record.Version != record.Version:
 				return fmt.Sprintf("%s has key record %v, but the primary in %s has %v",
-					regionNames[r], l.Shared.Version, record.Primary, record.Version)
+					regionNames[r], l.Record.Version, record.Primary, record.Version)
 			case !record.Lists(regionNames[r], l.Inc):
 				return fmt.Sprintf("the primary in %s omits the replica in %s", record.Primary, regionNames[r])
 			case !record.External() && len(l.Held) != len(record.Materials):

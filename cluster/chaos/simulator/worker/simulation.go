@@ -108,7 +108,7 @@ func (sim *simulation) play() *simulator.Result {
 		For:           time.Duration(trial.For),
 		Clients:       trial.Clients,
 		Pace:          time.Duration(trial.Pace),
-		NodeClients:   trial.NodeClients,
+		ExtraClients:  trial.ExtraClients,
 		FamiliesOnly:  trial.FamiliesOnly,
 		Operations:    trial.Operations,
 		Requests:      trial.Requests,
@@ -189,7 +189,7 @@ func (sim *simulation) start() error {
 
 // messageDelay returns the delay of a message between Regions, which is zero for all but one in fifty.
 func (sim *simulation) messageDelay() time.Duration {
-	if longest := time.Duration(sim.job.Trial.Tuning.Straggler); longest > 0 && rand.N(50) == 0 {
+	if longest := time.Duration(sim.job.Trial.Tuning.MaxReorderDelay); longest > 0 && rand.N(50) == 0 {
 		return rand.N(longest)
 	}
 	return 0

@@ -205,7 +205,7 @@ func TestDoubleClickSendsOneRequest(t *testing.T) {
 }
 
 func TestEditorStopsALongScenario(t *testing.T) {
-	sizetest.Long(t, "browser SIZE=long")
+	sizetest.OnRequest(t, "browser SIZE=long")
 	p, _ := openView(t, "editor")
 	run := func(text string) {
 		value[bool](p.page, fmt.Sprintf(`((e) => (e.value = %q, e.dispatchEvent(new Event('input'))))(document.getElementById('source'))`, text))

@@ -36,7 +36,7 @@ func TestLessonsDrawTheTruth(t *testing.T) {
 
 // TestLessonsOnTheSite completes every lesson on the static site by following the primary button.
 func TestLessonsOnTheSite(t *testing.T) {
-	sizetest.Long(t, "browser SIZE=long")
+	sizetest.OnRequest(t, "browser SIZE=long")
 	for _, v := range []visit{{width: 1440, height: 900}, {width: 1024, height: 768, keyboard: true}, {width: 390, height: 844, dark: true}, {width: 390, height: 844, keyboard: true}} {
 		t.Run(v.String(), func(t *testing.T) {
 			t.Parallel()
@@ -48,7 +48,7 @@ func TestLessonsOnTheSite(t *testing.T) {
 // TestLessonsOnACluster completes every lesson on a real cluster, and checks that an existing key
 // with an alias that the lessons use is unaffected.
 func TestLessonsOnACluster(t *testing.T) {
-	sizetest.Long(t, "browser SIZE=long")
+	sizetest.OnRequest(t, "browser SIZE=long")
 	for _, v := range []visit{{width: 1024, height: 768}, {width: 1440, height: 900, keyboard: true}, {width: 390, height: 844}} {
 		t.Run(v.String(), func(t *testing.T) {
 			t.Parallel()

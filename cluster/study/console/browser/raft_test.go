@@ -127,7 +127,7 @@ func TestCellsMatchLogsWhileEntryIsOverwritten(t *testing.T) {
 }
 
 func TestStaleNodeLosesTheElection(t *testing.T) {
-	sizetest.Long(t, "browser SIZE=long")
+	sizetest.OnRequest(t, "browser SIZE=long")
 	address, data := startBinary(t, "up", []string{east, west}, 3)
 	p := inspector{open(t, address+"/_meridian/?story=a-stale-node-cannot-win", 1366, 768)}
 	played := func(sentence string) {

@@ -120,7 +120,7 @@ func newLesson(s *scenario.Scenario, b world.Backend) Lesson {
 		Name:    s.Name,
 		Title:   s.Title,
 		Teaches: s.Teaches,
-		AWS:     s.AWS,
+		AWS:     s.AWSDocs,
 		DocURL:  s.DocURL(),
 		Parts:   s.Parts(),
 		Script:  s.Script(),

@@ -15,7 +15,7 @@ func (be *Backend) Resolve(ctx context.Context, target string) ([]string, error)
 // is empty if there is none.
 func (be *Backend) ConfirmedLeader(ctx context.Context, region string) (name string, term uint64) {
 	c := be.c.Client()
-	r, ok := c.File.Region(region)
+	r, ok := c.Layout.Region(region)
 	if !ok {
 		return "", 0
 	}

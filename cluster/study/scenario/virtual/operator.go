@@ -41,7 +41,7 @@ func (be *Backend) ForcePromote(ctx context.Context, account, key, region string
 		return fmt.Errorf("the Region %q does not exist or has no leader", region)
 	}
 	ref := keyengine.Ref{Account: account, KeyID: key}
-	if old := be.region(s.leader().family(ref).Shared.Primary); old != nil && old != s {
+	if old := be.region(s.leader().family(ref).Record.Primary); old != nil && old != s {
 		if err := old.checkDown(force); err != nil {
 			return err
 		}

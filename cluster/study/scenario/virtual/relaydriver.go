@@ -194,7 +194,7 @@ func (s *simRegion) compareEntries(peer string, theirs []relay.Entry) (repairs [
 func (s *simRegion) unwrap(
 	n *node, ref keyengine.Ref, ids []family.MaterialID,
 ) (found []family.MaterialID, unwrapped keyMaterials) {
-	spec := n.family(ref).Shared.Spec
+	spec := n.family(ref).Record.Spec
 	for _, id := range ids {
 		var leaf uint64
 		var wrapped []byte
@@ -218,7 +218,7 @@ func (s *simRegion) unwrap(
 // materials that the Region already has.
 func (s *simRegion) wrap(n *node, p *relay.Proposal) (materials []keyengine.NewMaterial, wrapped []eventlog.Secret) {
 	local := n.family(p.Ref)
-	spec := local.Shared.Spec
+	spec := local.Record.Spec
 	if r, ok := p.Command.(family.ReceiveRecord); ok {
 		spec = r.Record.Spec
 	}

@@ -51,7 +51,7 @@ func (n *node) recordChanges(at int64, refs []keyengine.Ref) {
 	}
 	n.repl.View(func(v *keyengine.View) {
 		for _, ref := range refs {
-			if l, ok := v.Family(ref); ok && l.Shared.Multi {
+			if l, ok := v.Family(ref); ok && l.Record.Multi {
 				n.dates.Note(&profile, ref, l, at)
 			}
 		}

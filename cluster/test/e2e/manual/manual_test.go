@@ -132,7 +132,7 @@ var servicePort sync.Mutex
 // differences instead of reporting them.
 func checkExample(t *testing.T, p *page, e example) []correction {
 	if e.slow {
-		sizetest.Long(t, "drills")
+		sizetest.OnRequest(t, "drills")
 	}
 	sizetest.Slow(t)
 	requireTools(t, e)

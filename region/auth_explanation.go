@@ -62,8 +62,8 @@ func newExplanation(d keyengine.AuthDecision) Explanation {
 	if d.By.Layer != 0 {
 		e.By = d.By.String()
 	}
-	if d.Via.Layer != 0 {
-		e.Via = d.Via.String()
+	if d.DelegatedBy.Layer != 0 {
+		e.Via = d.DelegatedBy.String()
 	}
 	for _, n := range d.NearMisses {
 		e.NearMisses = append(e.NearMisses, NearMiss{Where: n.String(), Deny: n.Deny, Failed: n.Failed})

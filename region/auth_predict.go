@@ -169,7 +169,7 @@ func (p *Prediction) authorize(req *RecordedRequest, r policy.Request, all polic
 	}
 	p.Explanation = newExplanation(keyengine.AuthDecision{Decision: d})
 	p.Missing, p.Grant = missing, d.By.Grant
-	for _, where := range []policy.Location{d.Via, d.By} {
+	for _, where := range []policy.Location{d.DelegatedBy, d.By} {
 		if where.Layer == policy.LayerResource && where.Policy != policy.SharedName {
 			p.Statement = where.Statement
 		}

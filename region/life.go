@@ -21,7 +21,7 @@ func (w *writer) beginLife(p *proposer) {
 	command := keyengine.BeginLife{Life: w.MinLife}
 	switch {
 	case w.life() < w.MinLife:
-		w.Logger.Warn("starting a new life: "+
+		w.Logger.Warn("starting a new life (recovery epoch): "+
 			"multi-Region keys cannot change until the other Regions respond",
 			"life", w.MinLife, "before", w.life())
 	case w.LastRecord != nil && leavesKeysToRecover(w.LastRecord()):
@@ -62,12 +62,12 @@ func (r *Region) awaitLife(ctx context.Context) error {
 // beginLifeAfter raises this Region's life above remembered, the value that a peer
 // Region last saw for it. It is used when a peer, rather than an operator, detects that this Region
 // lost part of its log.
-func (r *Region) beginLifeAfter(ctx context.Context, remembered uint64) error {
+func (r *Region) beginLifeAfter(ctx context.Context, lifeSeenByPeer uint64) error {
 	p, err := r.activeProposer()
 	if err != nil {
 		return err
 	}
-	return r.proposeInternal(ctx, p, keyengine.BeginLife{Life: remembered + 1}, nil)
+	return r.proposeInternal(ctx, p, keyengine.BeginLife{Life: lifeSeenByPeer + 1}, nil)
 }
 
 // systemFacts returns the engine inputs for commands that the Region issues itself.

@@ -78,10 +78,10 @@ func (st *state) generate(ctx context.Context, account, spec string) (primitive.
 	return m, nil
 }
 
-// generatedSpec returns the key spec that the leader must generate for a request, or "" if the
+// specToGenerate returns the key spec that the leader must generate for a request, or "" if the
 // request names none. Import wrapping keys are also generated on the leader, so that a client that
 // retries after a timeout can get the key generated for its first attempt.
-func generatedSpec(in kmsapi.Input) string {
+func specToGenerate(in kmsapi.Input) string {
 	switch in := in.(type) {
 	case *kmsapi.CreateKeyRequest:
 		if in.KeySpec != nil {

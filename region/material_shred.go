@@ -222,7 +222,7 @@ func (r *Region) confirmDestroyed(ctx context.Context) (pending bool) {
 	var erased []keyengine.Erased
 	for m := range r.view().Erased() {
 		erased = append(erased, m)
-		if len(erased) == tuning.Min(tuning.Lowered.RoundKeys, maxConfirmed) {
+		if len(erased) == tuning.Min(tuning.Overrides.RoundKeys, maxConfirmed) {
 			break
 		}
 	}

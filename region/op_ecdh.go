@@ -29,7 +29,7 @@ func (cr *cryptographer) deriveSharedSecret(
 		return nil, err
 	}
 	var secret []byte
-	err = withCurrent(cr, key, primitive.Set.Agreement, func(a primitive.Agreement) (err error) {
+	err = withCurrentMaterial(cr, key, primitive.Set.Agreement, func(a primitive.Agreement) (err error) {
 		secret, err = a.Derive(in.PublicKey)
 		return err
 	})

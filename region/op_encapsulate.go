@@ -20,7 +20,7 @@ func (cr *cryptographer) encapsulate(
 		return nil, errDryRun
 	}
 	out := &kmsapi.EncapsulateResponse{KeyId: new(key.ARN), EncapsulationAlgorithm: in.EncapsulationAlgorithm}
-	err = withCurrent(cr, key, primitive.Set.KEM, func(k primitive.KEM) (err error) {
+	err = withCurrentMaterial(cr, key, primitive.Set.KEM, func(k primitive.KEM) (err error) {
 		out.SharedSecret, out.SharedSecretCiphertextBlob, err = k.Encapsulate(cr.Random)
 		return err
 	})
@@ -37,7 +37,7 @@ func (cr *cryptographer) decapsulate(
 		return nil, err
 	}
 	out := &kmsapi.DecapsulateResponse{KeyId: new(key.ARN), EncapsulationAlgorithm: in.EncapsulationAlgorithm}
-	err = withCurrent(cr, key, primitive.Set.KEM, func(k primitive.KEM) (err error) {
+	err = withCurrentMaterial(cr, key, primitive.Set.KEM, func(k primitive.KEM) (err error) {
 		out.SharedSecret, err = k.Decapsulate(in.SharedSecretCiphertextBlob)
 		return err
 	})

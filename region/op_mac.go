@@ -23,7 +23,7 @@ func (cr *cryptographer) generateMac(
 		return nil, errDryRun
 	}
 	var code []byte
-	err = withCurrent(cr, key, primitive.Set.MAC, func(m primitive.MAC) (err error) {
+	err = withCurrentMaterial(cr, key, primitive.Set.MAC, func(m primitive.MAC) (err error) {
 		code, err = m.Generate(string(*in.MacAlgorithm), in.Message)
 		return err
 	})
@@ -46,7 +46,7 @@ func (cr *cryptographer) verifyMac(
 	if err != nil {
 		return nil, err
 	}
-	err = withCurrent(cr, key, primitive.Set.MAC, func(m primitive.MAC) error {
+	err = withCurrentMaterial(cr, key, primitive.Set.MAC, func(m primitive.MAC) error {
 		return m.Verify(string(*in.MacAlgorithm), in.Message, in.Mac)
 	})
 	switch {

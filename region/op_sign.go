@@ -23,7 +23,7 @@ func (cr *cryptographer) sign(
 		return nil, errDryRun
 	}
 	var signature []byte
-	err = withCurrent(cr, s.key, primitive.Set.Signer, func(signer primitive.Signer) (err error) {
+	err = withCurrentMaterial(cr, s.key, primitive.Set.Signer, func(signer primitive.Signer) (err error) {
 		signature, err = signer.Sign(cr.Random, s.algorithm, s.kind, in.Message)
 		return err
 	})
@@ -47,7 +47,7 @@ func (cr *cryptographer) verify(
 	if err != nil {
 		return nil, err
 	}
-	err = withCurrent(cr, s.key, primitive.Set.Signer, func(signer primitive.Signer) error {
+	err = withCurrentMaterial(cr, s.key, primitive.Set.Signer, func(signer primitive.Signer) error {
 		return signer.Verify(s.algorithm, s.kind, in.Message, in.Signature)
 	})
 	switch {
@@ -101,7 +101,7 @@ func (cr *cryptographer) getPublicKey(
 	if err != nil || len(out.PublicKey) > 0 {
 		return out, err
 	}
-	err = withCurrent(cr, key, primitive.Set.PublicKey, func(spki []byte) error {
+	err = withCurrentMaterial(cr, key, primitive.Set.PublicKey, func(spki []byte) error {
 		out.PublicKey = spki
 		return nil
 	})

@@ -55,7 +55,7 @@ func (c *rowCache) put(key []byte, d keyengine.Decoded, asOf uint64) {
 		return
 	}
 	size := sizeOf(key, d)
-	if c.decoded == nil || c.size+size > tuning.Min(tuning.Lowered.CachedKeys*typicalKeyBytes, maxRowCacheBytes) {
+	if c.decoded == nil || c.size+size > tuning.Min(tuning.Overrides.CachedKeys*typicalKeyBytes, maxRowCacheBytes) {
 		c.decoded, c.size = map[string]keyengine.Decoded{}, 0
 	}
 	c.decoded[string(key)] = d

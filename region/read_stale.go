@@ -120,10 +120,10 @@ func (r *Region) probe(
 	return []stale.Alternative{}
 }
 
-// noteStableState records that DescribeKey has reported a multi-Region key as no longer Creating or
+// noteStableKeyState records that DescribeKey has reported a multi-Region key as no longer Creating or
 // Updating. AWS advises clients to wait for that response, so later stale reads must not show those
 // states again.
-func (r *Region) noteStableState(call *kmsapi.Call, out any) {
+func (r *Region) noteStableKeyState(call *kmsapi.Call, out any) {
 	described, ok := out.(*kmsapi.DescribeKeyResponse)
 	if !ok || !arn.IsMultiRegion(*described.KeyMetadata.KeyId) {
 		return

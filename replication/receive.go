@@ -32,7 +32,7 @@ func (s *session) handle(ctx context.Context, src string, kind Kind, raw []byte)
 	if s.paused(src) { // replication with that peer is paused
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, tuning.Min(tuning.Lowered.ProposeTimeout, proposeTimeout))
+	ctx, cancel := context.WithTimeout(ctx, tuning.Min(tuning.Overrides.ProposeTimeout, proposeTimeout))
 	defer cancel()
 	ctx, span := s.startReceiveSpan(ctx, src, kind)
 	defer span.End(nil)

@@ -77,7 +77,7 @@ func (n *nemesis) injectBatch(ctx context.Context, b faultBatch) []Applied {
 			reason = "it was still waiting for the end of " + earlier.String()
 			n.progress.print(n.rec.Now(), fmt.Sprintf("delayed: %s, until the end of %s", b.faults[0], earlier))
 		}
-		if earlier.For == 0 || earlier.writtenEnd() > b.faults[0].At { // the schedule does not say that it comes first
+		if earlier.For == 0 || earlier.scheduledEnd() > b.faults[0].At { // it is not scheduled to end first
 			const text = "it cannot overlap %s %s, which was not over yet: start it later"
 			displaced = fmt.Sprintf(text, earlier.At, earlier)
 		}

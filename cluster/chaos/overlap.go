@@ -57,8 +57,8 @@ func (f Fault) sharesRegion(other Fault) bool {
 	return slices.ContainsFunc(f.regions(), func(region string) bool { return slices.Contains(regions, region) })
 }
 
-// writtenEnd returns when the schedule ends the fault. One without a duration covers only its start time.
-func (f Fault) writtenEnd() time.Duration { return f.At + cmp.Or(f.For, time.Millisecond) }
+// scheduledEnd returns when the schedule ends the fault. One without a duration covers only its start time.
+func (f Fault) scheduledEnd() time.Duration { return f.At + cmp.Or(f.For, time.Millisecond) }
 
 // eachOverlap calls visit with the indexes of each pair of faults that the sorted schedule has active at the same time,
 // until it returns false.
@@ -69,7 +69,7 @@ func (s Schedule) eachOverlap(visit func(earlier, later int) bool) {
 			active = nil
 			continue
 		}
-		active = slices.DeleteFunc(active, func(i int) bool { return s[i].writtenEnd() <= f.At })
+		active = slices.DeleteFunc(active, func(i int) bool { return s[i].scheduledEnd() <= f.At })
 		for _, earlier := range active {
 			if !visit(earlier, later) {
 				return
@@ -85,10 +85,10 @@ func (s Schedule) Separated(rule OverlapRule) Schedule {
 	s = slices.Clone(s)
 	var pending []Fault // the earlier faults that may not have ended
 	for i := range s {
-		pending = slices.DeleteFunc(pending, func(earlier Fault) bool { return earlier.writtenEnd() <= s[i].At })
+		pending = slices.DeleteFunc(pending, func(earlier Fault) bool { return earlier.scheduledEnd() <= s[i].At })
 		for _, earlier := range pending {
-			if earlier.writtenEnd() > s[i].At && rule(earlier, s[i]) != "" {
-				s[i].At = earlier.writtenEnd()
+			if earlier.scheduledEnd() > s[i].At && rule(earlier, s[i]) != "" {
+				s[i].At = earlier.scheduledEnd()
 			}
 		}
 		pending = append(pending, s[i])

@@ -38,7 +38,7 @@ func sampleRun() (*history.History, *Report) {
 			{At: 1e9, Lags: []relay.Lag{{From: "us-east-1", To: "eu-west-1", PendingKeys: 3, OldestMillis: 700}}, Leaderless: []string{"us-east-1"}},
 			{At: 2e9, Lags: []relay.Lag{{From: "us-east-1", To: "eu-west-1"}}},
 		},
-		Loops: []*Loop{{Region: "us-east-1", Calls: 10, Failures: []LoopFailure{}}},
+		Loops: []*Loop{{Region: "us-east-1", Calls: 10, Failures: []ProbeFailure{}}},
 	}
 	return h, r
 }
@@ -124,7 +124,7 @@ func TestDecryptLoopViolationHasItsRequests(t *testing.T) {
 		Outcome: history.OK, Request: history.Request{Key: "k1"}, Response: history.Response{Key: "k1", Blob: "b"},
 	}
 	h.Entries = append(h.Entries, encrypt, decrypt(6, 21e9), decrypt(7, 22e9), decrypt(8, 23e9))
-	r.Loops[0].Failures = []LoopFailure{{Start: 21e9, Excused: true}, {Start: 22e9}, {Start: 23e9}}
+	r.Loops[0].Failures = []ProbeFailure{{Start: 21e9, Excused: true}, {Start: 22e9}, {Start: 23e9}}
 	r.Verdicts = []clients.Verdict{{Checker: "decrypt loop", Violation: "Decrypt failed"}}
 	r.addLoopExample(h)
 
@@ -198,7 +198,7 @@ func TestCheckLoops(t *testing.T) {
 		{"the Region is cut off", 3, fault(Isolate, "us-east-1"), 15e9, false},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			l := &Loop{Region: "us-east-1", Calls: 9, Failures: []LoopFailure{{Start: c.at, End: c.at + 1e8, Message: "no"}}}
+			l := &Loop{Region: "us-east-1", Calls: 9, Failures: []ProbeFailure{{Start: c.at, End: c.at + 1e8, Message: "no"}}}
 			c.fault.voters = numberedVoters("us-east-1", c.nodes)
 			v := checkLoops([]*Loop{l}, []Applied{c.fault})
 			if l.Failures[0].Excused != c.excused || c.excused != (v.Violation == "") {

@@ -47,7 +47,7 @@ func (f *Fault) addsNothingTo(earlier *Fault) bool {
 	if f.Kind != earlier.Kind {
 		return f.Kind == Pause
 	}
-	prolongs := f.At > earlier.At && f.writtenEnd() > earlier.writtenEnd()
+	prolongs := f.At > earlier.At && f.scheduledEnd() > earlier.scheduledEnd()
 	return !prolongs
 }
 

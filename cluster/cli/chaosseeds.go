@@ -38,7 +38,7 @@ func (a *app) suggestSeeds(c *chaosFlags) {
 // checkSearchFlags validates --seeds and the flags that go with it, for real processes and simulations alike.
 func checkSearchFlags(cmd *cobra.Command, s *simulateFlags) error {
 	if !cmd.Flags().Changed("seeds") {
-		if name := firstChanged(cmd, searchFlags...); name != "" {
+		if name := firstChanged(cmd, seedSearchFlags...); name != "" {
 			return fmt.Errorf("--%s requires --seeds", name)
 		}
 		return nil

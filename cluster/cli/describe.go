@@ -54,7 +54,7 @@ Sequence numbers and clocks are per Region.
 // state by time or by log sequence number. A sequence number needs a single Region, which a key's ARN
 // can supply.
 func (a *app) runDescribe(ctx context.Context, keyName string, regions []string, asOf string) error {
-	var at adminapi.Point
+	var at adminapi.KeyQuery
 	if asOf != "" {
 		var err error
 		at, err = a.parsePoint(ctx, asOf)

@@ -58,7 +58,7 @@ func (a *app) runDiff(ctx context.Context, keyName string, sides []string, regio
 		return err
 	}
 	if slices.Contains(s.Regions, sides[0]) && slices.Contains(s.Regions, sides[1]) {
-		now := adminapi.Point{}
+		now := adminapi.KeyQuery{}
 		found, err := in.KeyStates(ctx, sides, key, now)
 		if err != nil {
 			return err
@@ -94,7 +94,7 @@ func (a *app) diffPast(
 ) error {
 	var two []adminapi.KeyState
 	for _, text := range points {
-		var at adminapi.Point
+		var at adminapi.KeyQuery
 		var err error
 		if text != "now" {
 			at, err = a.parsePoint(ctx, text)

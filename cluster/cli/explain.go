@@ -142,7 +142,7 @@ func (a *app) explainedText(r controlapi.ExplainedRequest) string {
 
 // explainFlags holds the flags of `meridian explain`.
 type explainFlags struct {
-	query      adminapi.AuthQuery // the fields that flags set directly; see explainQuery
+	query      adminapi.Question // the fields that flags set directly; see explainQuery
 	region     string
 	asOf       string
 	policyFile string
@@ -187,7 +187,7 @@ func (a *app) runExplain(ctx context.Context, f *explainFlags) error {
 }
 
 // explainQuery returns f.query with the policy, the point in history and the context that the flags give.
-func (a *app) explainQuery(ctx context.Context, f *explainFlags) (adminapi.AuthQuery, error) {
+func (a *app) explainQuery(ctx context.Context, f *explainFlags) (adminapi.Question, error) {
 	q := f.query
 	if f.policyFile != "" {
 		text, err := textfile.ReadFile(os.Open, f.policyFile, policy.MaxIAMBytes)

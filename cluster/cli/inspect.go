@@ -67,7 +67,7 @@ and without a date it is within the last 24 hours of Region time.`
 
 // parsePoint parses a sequence number or a time. It works without a cluster, so that bad input is
 // reported before a missing cluster. It says how it has read a time that lacks a date or a zone.
-func (a *app) parsePoint(ctx context.Context, text string) (adminapi.Point, error) {
+func (a *app) parsePoint(ctx context.Context, text string) (adminapi.KeyQuery, error) {
 	now := time.Now()
 	if s, err := a.summary(ctx); err == nil {
 		now = s.Time

@@ -13,7 +13,7 @@ import (
 	"github.com/meridian-kms/meridian/internal/shellquote"
 )
 
-// omittedFromRerun lists the flags that a rerun of one seed leaves out besides searchFlags. The output files would
+// omittedFromRerun lists the flags that a rerun of one seed leaves out besides seedSearchFlags. The output files would
 // replace those of the failure.
 var omittedFromRerun = []string{
 	"seed", "seeds", "shrink", "record", "report", "junit", "logs", "trace", "trace-from", "trace-to", "trace-key",
@@ -22,11 +22,11 @@ var omittedFromRerun = []string{
 // newRerun keeps the flags that describe the run, in the user's order and with the user's values. schedule is what
 // --schedule has read. It also leaves out the flags in omit.
 func (a *app) newRerun(cmd *cobra.Command, schedule chaos.Schedule, omit ...string) report.Rerun {
-	r := report.Rerun{Program: a.executable(), Replays: cmd.Flags().Changed("replay")}
+	r := report.Rerun{Program: a.executable(), SeedFromFile: cmd.Flags().Changed("replay")}
 	keep := func(f *pflag.Flag, value string) error {
 		name := "--" + f.Name
 		switch {
-		case slices.Contains(slices.Concat(omittedFromRerun, searchFlags, omit), f.Name):
+		case slices.Contains(slices.Concat(omittedFromRerun, seedSearchFlags, omit), f.Name):
 		case f.Name == "schedule" && schedule != nil && !canReadAgain(value):
 			r.Input = printCommand(schedule) + " | "
 			r.Flags = append(r.Flags, name, "/dev/stdin")

@@ -106,7 +106,7 @@ func keyARNs(
 	if key.Region != "" { // text is an ARN, or an alias that was found in only this Region
 		regions = []string{key.Region}
 	}
-	now := adminapi.Point{}
+	now := adminapi.KeyQuery{}
 	states, unreachable, err := c.KeyStates(ctx, regions, key, now)
 	switch {
 	case err != nil:

@@ -195,7 +195,9 @@ func revertIfRejected(ctx context.Context, err error) error {
 
 // upDetached starts the cluster under a background supervisor and waits until it is ready. On
 // failure it leaves the processes running for inspection.
-func (a *app) upDetached(ctx context.Context, c *operate.Cluster, timeout time.Duration, flags *clusterflags.Flags) error {
+func (a *app) upDetached(
+	ctx context.Context, c *operate.Cluster, timeout time.Duration, flags *clusterflags.Flags,
+) error {
 	releaseClients, err := flags.HoldClients(c)
 	if err != nil {
 		return err

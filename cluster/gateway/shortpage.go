@@ -16,7 +16,7 @@ func (g *Gateway) forwardShortPage(e *exchange) response {
 		e.outcome.Injected, e.outcome.Rule = "", ""
 		return resp
 	}
-	page := map[string]any{e.op.Page: []any{}, "Truncated": true, "NextMarker": inject.StartMarker}
+	page := map[string]any{e.op.ItemsField: []any{}, "Truncated": true, "NextMarker": inject.StartMarker}
 	resp.Body, _ = json.Marshal(page) // these values always encode
 	resp.Header.Set("Content-Length", strconv.Itoa(len(resp.Body)))
 	return resp

@@ -418,7 +418,7 @@ func (s *clockStepper) withoutBlocked(region string, all *relay.Backlog) *relay.
 			blocked = append(blocked, l.To)
 		}
 		if !slices.Contains(blocked, l.To) {
-			sendable += l.PendingKeys - l.DelayedKeys - l.AckedKeys
+			sendable += l.PendingKeys - l.DelayedKeys - l.SaidKeys
 		}
 	}
 	report := *all

@@ -18,7 +18,7 @@ func TestExplainWithoutQuorum(t *testing.T) {
 		must(t, c.Kill(t.Context(), east+"/1", east+"/2"))
 		time.Sleep(10 * time.Second)
 		synctest.Wait()
-		_, err := c.Client().Explain(t.Context(), east, adminapi.AuthQuery{Principal: "arn:aws:iam::000000000000:root", Action: "kms:CreateKey"})
+		_, err := c.Client().Explain(t.Context(), east, adminapi.Question{Principal: "arn:aws:iam::000000000000:root", Action: "kms:CreateKey"})
 		if !errors.Is(err, errkind.Conflict) {
 			t.Errorf("got %v, want a conflict", err)
 		}

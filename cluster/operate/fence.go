@@ -183,7 +183,7 @@ func (c *Cluster) ForcePromote(
 	if err != nil {
 		return result, err
 	}
-	var now adminapi.Point // the zero value selects the key's current state
+	var now adminapi.KeyQuery // the zero value selects the key's current state
 	states, unreachable, err := c.Client().KeyStates(ctx, []string{region}, key, now)
 	switch {
 	case err != nil:

@@ -84,7 +84,7 @@ func (c *Cluster) runAdmission(ctx context.Context) {
 func (c *Cluster) membership() *membership.Manager {
 	return &membership.Manager{
 		Dir:     c.Dir,
-		File:    c.snapshot(),
+		Layout:  c.snapshot(),
 		Cluster: managedCluster{c},
 		Network: c.Program.Network,
 		Logf:    c.Note,

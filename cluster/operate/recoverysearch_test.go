@@ -291,8 +291,8 @@ func (d *disaster) followAdvice() {
 			continue
 		}
 		err = runAdvice(d.t.Context(), d.c, command)
-		if err == nil && advice[0].Then != "" {
-			err = runAdvice(d.t.Context(), d.c, advice[0].Then)
+		if err == nil && advice[0].FollowUp != "" {
+			err = runAdvice(d.t.Context(), d.c, advice[0].FollowUp)
 		}
 		d.t.Logf("%s\n%s: %v", s.Text(), command, err)
 		var step strings.Builder

@@ -38,7 +38,7 @@ func (c *Cluster) surveyPromotion(ctx context.Context, promoted adminapi.KeyStat
 	readCtx, cancel := context.WithTimeout(ctx, surveyTimeout)
 	defer cancel()
 	key := client.KeyName{ID: promoted.KeyID, Account: promoted.Shared.Account}
-	states, silent, err := c.Client().KeyStates(readCtx, regions, key, adminapi.Point{})
+	states, silent, err := c.Client().KeyStates(readCtx, regions, key, adminapi.KeyQuery{})
 	s.omitted = slices.DeleteFunc(states, func(k adminapi.KeyState) bool { return !s.omits(k) })
 	s.silent = silent
 	return s, err

@@ -131,9 +131,9 @@ func (Counters) Evolve(w rows.Writer, _ uint64, r *eventlog.Record) error {
 	return nil
 }
 
-// Marks implements statedb.MarkerSupport. It always lets Raft store a marker (a small reference to
+// SupportsMarkers implements statedb.MarkerSupport. It always lets Raft store a marker (a small reference to
 // the on-disk state) in place of a full snapshot.
-func (Counters) Marks(rows.Reader) bool { return true }
+func (Counters) SupportsMarkers(rows.Reader) bool { return true }
 
 // Materials yields the IDs of the secrets (stand-ins for key material) that the state in r refers
 // to.

@@ -92,7 +92,7 @@ func TestReadAfterCloseIsNotFatal(t *testing.T) {
 		t.Fatal(err)
 	}
 	g := &guard{logs: bolt, stable: bolt, fatal: func(err error) { t.Errorf("unexpected fatal error: %v", err) }}
-	if err := (&stores{guard: g, bolt: bolt}).close(); err != nil {
+	if err := (&stores{failStop: g, bolt: bolt}).close(); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := g.FirstIndex(); err == nil {

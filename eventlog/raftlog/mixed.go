@@ -22,13 +22,13 @@ func (s *stores) isForeign(snapshot *raft.SnapshotMeta) (bool, error) {
 	lists := func(server raft.Server) bool {
 		return slices.ContainsFunc(members, func(other raft.Server) bool { return other.ID == server.ID })
 	}
-	id, err := s.guard.Get(serverKey)
+	id, err := s.failStop.Get(serverKey)
 	if err != nil || lists(raft.Server{ID: raft.ServerID(id)}) {
 		return false, err
 	}
 
 	related := false
-	err = s.guard.forEachIndex(func(i uint64) error {
+	err = s.failStop.forEachIndex(func(i uint64) error {
 		var entry raft.Log
 		if err := s.log.GetLog(i, &entry); err != nil || entry.Type != raft.LogConfiguration {
 			return err

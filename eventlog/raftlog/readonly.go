@@ -31,7 +31,7 @@ func Inspect(cfg Config) error {
 		if err != nil {
 			return err
 		}
-		return s.guard.forEachIndex(func(i uint64) error {
+		return s.failStop.forEachIndex(func(i uint64) error {
 			if i < snapshot.Index { // only a lagging follower needs these
 				return nil
 			}
@@ -63,8 +63,8 @@ func withReadOnly(dir string, f func(s *stores, format uint64) error) (err error
 		return fmt.Errorf("open raft.db: %w", err)
 	}
 	defer bolt.Close() // read-only, so the error is irrelevant
-	s.guard.logs, s.guard.stable = bolt, bolt
-	format, err := s.guard.format()
+	s.failStop.logs, s.failStop.stable = bolt, bolt
+	format, err := s.failStop.format()
 	if err != nil && !isNotFound(err) {
 		return err
 	}
@@ -79,7 +79,7 @@ func snapshotsOnly(dir string) *stores {
 	empty := raft.NewInmemStore()
 	g := &guard{logs: empty, stable: empty, fatal: func(error) {}} // verifies checksums on read
 	files := snapshotReader(filepath.Join(dir, "snapshots"))
-	return &stores{guard: g, log: g, snapshots: snapshotStore{SnapshotStore: files}}
+	return &stores{failStop: g, log: g, snapshots: snapshotStore{SnapshotStore: files}}
 }
 
 // snapshotReader reads the directory of a raft.FileSnapshotStore. That type writes a test file when it opens, and

@@ -16,7 +16,7 @@ import (
 )
 
 // heartbeatGap is the longest time between two heartbeats to a follower that is down.
-const heartbeatGap = raftlog.DefaultElection / 10
+const heartbeatGap = raftlog.DefaultElectionTimeout / 10
 
 // outage makes requests to n3 fail, in addition to the network's partitions.
 type outage struct {

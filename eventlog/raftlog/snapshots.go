@@ -20,16 +20,16 @@ func (l *Log) snapshotOnSize(log *slog.Logger) {
 	defer l.calls.leave()
 	for {
 		select {
-		case <-l.stores.guard.needSnapshot:
+		case <-l.stores.failStop.needSnapshot:
 		case <-l.ctx.Done():
 			return
 		}
-		wrote := l.stores.guard.bytes.Load()
+		wrote := l.stores.failStop.bytes.Load()
 		if !l.stores.snapshots.progress.started() {
 			continue // Raft cannot snapshot before it has applied an entry
 		}
 		if err := l.Snapshot(l.ctx); err == nil {
-			l.stores.guard.bytes.Add(-wrote)
+			l.stores.failStop.bytes.Add(-wrote)
 		} else if l.ctx.Err() == nil {
 			log.Info("size-triggered Raft snapshot failed; will retry", "err", err)
 		}

@@ -27,7 +27,7 @@ func (s *stores) markStaleTail(first uint64) error {
 	if err := s.log.GetLog(first, &entry); err != nil {
 		return err
 	}
-	return s.guard.Set(staleTailKey, encodePosition(&entry))
+	return s.failStop.Set(staleTailKey, encodePosition(&entry))
 }
 
 // hasStaleTail reports whether the entries after snapshot are a stale tail.
@@ -46,7 +46,7 @@ func (s *stores) hasStaleTail(snapshot *raft.SnapshotMeta) (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	marked, err := s.guard.Get(staleTailKey)
+	marked, err := s.failStop.Get(staleTailKey)
 	if err != nil && !isNotFound(err) {
 		return false, err
 	}

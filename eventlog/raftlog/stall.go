@@ -14,7 +14,7 @@ import (
 	"github.com/meridian-kms/meridian/eventlog"
 )
 
-// How long the leader's disk may stall, at DefaultElection, before the leader looks for a successor.
+// How long the leader's disk may stall, at DefaultElectionTimeout, before the leader looks for a successor.
 // Applying entries gets longer, because it also takes processor time and does not hold up the followers'
 // reads.
 const (
@@ -76,7 +76,7 @@ func (d *stallDetector) yieldUntil(finished <-chan struct{}) {
 		select {
 		case <-finished:
 			return
-		case <-time.After(DefaultElection):
+		case <-time.After(DefaultElectionTimeout):
 		}
 		if d.closed.Load() {
 			return
@@ -102,7 +102,7 @@ func (d *stallDetector) wait() {
 // CheckDisk returns an error unless this node's disks are fast enough for it to take part in an election,
 // and to lead. It makes an empty write to the Raft log.
 func (l *Log) CheckDisk(ctx context.Context) error {
-	g := l.stores.guard
+	g := l.stores.failStop
 	if g.stalls.stalled() {
 		return errors.New("the disk is stalled")
 	}

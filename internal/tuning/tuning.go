@@ -1,13 +1,13 @@
 // Package tuning lets a simulation lower the server's limits. Real limits are so high that a short test never
 // reaches the code behind them, such as a full queue or a second page.
 //
-// Only the simulator's worker sets [Lowered]. It runs one cluster per process, and all nodes have the same limits.
+// Only the simulator's worker sets [Overrides]. It runs one cluster per process, and all nodes have the same limits.
 package tuning
 
 import "time"
 
-// Lowered holds this process's limits. It must not change once a node has started.
-var Lowered Limits
+// Overrides holds this process's limits. It must not change once a node has started.
+var Overrides Limits
 
 // Limits are those limits of the server whose value affects only its speed. A zero keeps the usual value. Those that
 // safety depends on, such as the length of a read lease, are deliberately absent.

@@ -15,10 +15,10 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/primitive/primitivetest"
 )
 
-// wrapped maps each leaf to key material wrapped under it.
-type wrapped map[uint64][]byte
+// materialByLeaf maps each leaf to key material wrapped under it.
+type materialByLeaf map[uint64][]byte
 
-func (w wrapped) add(t testing.TB, r *keyring.Ring, leaf uint64) {
+func (w materialByLeaf) add(t testing.TB, r *keyring.Ring, leaf uint64) {
 	t.Helper()
 	b, err := r.Wrap(rand.Reader, leaf, binding, primitive.NewMaterial([]byte("material")))
 	if err != nil {
@@ -29,7 +29,7 @@ func (w wrapped) add(t testing.TB, r *keyring.Ring, leaf uint64) {
 
 // decryptable returns the sorted leaves whose material r can unwrap. It fails the test unless the
 // other leaves return ErrDestroyed.
-func (w wrapped) decryptable(t testing.TB, r *keyring.Ring) (leaves []uint64) {
+func (w materialByLeaf) decryptable(t testing.TB, r *keyring.Ring) (leaves []uint64) {
 	t.Helper()
 	for leaf, b := range w {
 		_, err := r.Unwrap(leaf, binding, b)
@@ -71,7 +71,7 @@ func TestDestroy(t *testing.T) {
 			t.Fatal(err)
 		}
 		leaf := rapid.OneOf(rapid.Uint64Range(keyring.FirstLeaf, keyring.FirstLeaf+20), rapid.Uint64Range(keyring.FirstLeaf, keyring.Transit-1))
-		all := wrapped{}
+		all := materialByLeaf{}
 		for range rapid.IntRange(1, 12).Draw(rt, "leaves") {
 			all.add(t, ring, leaf.Draw(rt, "leaf"))
 		}
@@ -92,7 +92,7 @@ func TestDestroy(t *testing.T) {
 func TestDestroyExcept(t *testing.T) {
 	ring := newRing(t, "us-east-1", 1)
 	first := keyring.FirstLeaf
-	all := wrapped{}
+	all := materialByLeaf{}
 	for _, leaf := range []uint64{first, first + 1, first + 2, 5 * first, 5*first + 1, 6 * first} {
 		all.add(t, ring, leaf)
 	}
@@ -116,7 +116,7 @@ func TestDestroyExcept(t *testing.T) {
 func TestMasterKeyMigration(t *testing.T) {
 	root := newRoot(t, 1)
 	ring := reload(t, root, newRing(t, "us-east-1", 1))
-	all := wrapped{}
+	all := materialByLeaf{}
 	for _, leaf := range []uint64{0, 1, 7, keyring.FirstLeaf} {
 		all.add(t, ring, leaf)
 	}
@@ -144,7 +144,7 @@ func TestFork(t *testing.T) {
 		t.Fatal(err)
 	}
 	first := keyring.FirstLeaf
-	all := wrapped{}
+	all := materialByLeaf{}
 	for leaf := first; leaf < first+4; leaf++ {
 		all.add(t, ring, leaf)
 	}

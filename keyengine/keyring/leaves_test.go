@@ -19,7 +19,7 @@ func TestSealedLeavesOpenWithAnyRelatedRing(t *testing.T) {
 	const legacy, first = 1, keyring.FirstLeaf
 	ring, err := keyring.New("cluster", "us-east-1", rand.Reader)
 	check(err)
-	w := wrapped{}
+	w := materialByLeaf{}
 	all := []uint64{legacy, legacy + 1, first, first + 1, first + 2, first + 1000}
 	for _, leaf := range all {
 		w.add(t, ring, leaf)

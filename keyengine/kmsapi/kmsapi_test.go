@@ -42,7 +42,7 @@ func TestOperations(t *testing.T) {
 	for op := range Operations() {
 		names = append(names, op.Name)
 		kinds[op.Kind]++
-		if op.Page != "" {
+		if op.ItemsField != "" {
 			paged++
 		}
 		if found, ok := Lookup(op.Name); !ok || found != op {

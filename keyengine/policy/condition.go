@@ -9,7 +9,7 @@ import (
 // compare.
 type compiledCondition struct {
 	operator
-	set       setOperator
+	set       applySetting
 	lacksSet  bool // the key is multivalued, but there is no set operator
 	ifExists  bool
 	strictARN bool       // an ARN operator outside a key policy; see matchesStrictARN
@@ -18,12 +18,12 @@ type compiledCondition struct {
 	operands  []operand
 }
 
-// setOperator is the ForAllValues or ForAnyValue prefix of a condition operator, which determines
+// applySetting is the ForAllValues or ForAnyValue prefix of a condition operator, which determines
 // how a multivalued key is matched.
-type setOperator uint8
+type applySetting uint8
 
 const (
-	noSet setOperator = iota
+	noSet applySetting = iota
 	forAll
 	forAny
 )

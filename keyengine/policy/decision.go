@@ -12,9 +12,9 @@ type Decision struct {
 	// By locates the statement or grant that allowed or denied the request. For an implicit deny it
 	// names no statement.
 	By Location
-	// Via locates the key policy statement or grant that leaves the decision to the caller's own
+	// DelegatedBy locates the key policy statement or grant that leaves the decision to the caller's own
 	// policies, or is zero if there is none.
-	Via Location
+	DelegatedBy Location
 	// Conditions describes each condition of the statement By, with the request's values. Only Explain sets it.
 	Conditions []string
 	// NearMisses lists the statements and grants that almost matched. Only Explain sets it.

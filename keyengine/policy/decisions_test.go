@@ -212,14 +212,14 @@ func named(short string) (kind, name string) {
 		return "Federated", short[4:]
 	}
 	if account(short) == short { // a bare account letter, such as "A"
-		return "AWS", accounts(short)
+		return "AWS", accountID(short)
 	}
 	return "AWS", caller(short).ARN
 }
 
 func account(short string) string { return strings.SplitN(short, "/", 2)[0] }
 
-func accounts(letter string) string {
+func accountID(letter string) string {
 	if letter == "B" {
 		return accountB
 	}
@@ -235,7 +235,7 @@ func caller(short string) *policy.Principal {
 		return &policy.Principal{Kind: policy.WebIdentity, ARN: name, Provider: name}
 	}
 	part := strings.Split(short, "/")
-	id := accounts(part[0])
+	id := accountID(part[0])
 	iam, sts := "arn:aws:iam::"+id+":", "arn:aws:sts::"+id+":"
 	p := &policy.Principal{Account: id}
 	switch part[1] {
@@ -263,7 +263,7 @@ func readGrant(words []string) *keyengine.Grant {
 	g := &keyengine.Grant{Issuer: accountA, Grantee: who, Operations: strings.Split(words[1], ",")}
 	for i := 2; i+1 < len(words); i += 2 {
 		if words[i] == "from" {
-			g.Issuer = accounts(words[i+1])
+			g.Issuer = accountID(words[i+1])
 			continue
 		}
 		var pairs []keyengine.Pair
@@ -335,8 +335,8 @@ func (tr *tableRunner) decide(at, who, op string, settings []string, want, by st
 	if got.By != plain.By {
 		tr.t.Errorf("%s: By is %+v from Explain, but %+v from Evaluate", at, got.By, plain.By)
 	}
-	if got.Via != plain.Via {
-		tr.t.Errorf("%s: Via is %+v from Explain, but %+v from Evaluate", at, got.Via, plain.Via)
+	if got.DelegatedBy != plain.DelegatedBy {
+		tr.t.Errorf("%s: Via is %+v from Explain, but %+v from Evaluate", at, got.DelegatedBy, plain.DelegatedBy)
 	}
 	if got.Reason.String() != want {
 		tr.t.Errorf("%s: %s %s: %v by %v, want %s\n\tbecause %s\n\tnear: %v", at, who, op, got.Reason, got.By, want, tr.because, got.NearMisses)
@@ -382,7 +382,7 @@ func (tr *tableRunner) call(at, who, op string, settings []string) (*policy.Requ
 				grants.add(id, g.Grantee, g)
 			}
 		default:
-			setOperator(r, values, name, value)
+			applySetting(r, values, name, value)
 		}
 	}
 	if r.Resource.ARN == "" {
@@ -391,8 +391,8 @@ func (tr *tableRunner) call(at, who, op string, settings []string) (*policy.Requ
 	return r, p
 }
 
-// set applies a test setting, such as a tag or condition key, to the request.
-func setOperator(r *policy.Request, values policy.Values, name, value string) {
+// applySetting applies a test setting, such as a tag or condition key, to the request.
+func applySetting(r *policy.Request, values policy.Values, name, value string) {
 	put := func(m *map[string]string, key string) {
 		if *m == nil {
 			*m = map[string]string{}
@@ -410,7 +410,7 @@ func setOperator(r *policy.Request, values policy.Values, name, value string) {
 	case "region":
 		r.Region = value
 	case "of":
-		r.Resource.Account = accounts(value)
+		r.Resource.Account = accountID(value)
 	case "resource":
 		r.Resource.ARN = value
 	case "alias":

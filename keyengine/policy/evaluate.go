@@ -321,7 +321,7 @@ func (v *verdict) sameAccount() Decision {
 	}
 	allowedByIdentity := r.delegation.Statement > 0 && v.identity.allows()
 	if allowedByIdentity && v.limitedBy == 0 {
-		return Decision{Allowed: true, Reason: ByIdentity, By: v.identity.allow, Via: r.delegation}
+		return Decision{Allowed: true, Reason: ByIdentity, By: v.identity.allow, DelegatedBy: r.delegation}
 	}
 	d := v.grant()
 	switch {
@@ -330,7 +330,7 @@ func (v *verdict) sameAccount() Decision {
 	case v.limitedBy != 0 && (d.Reason == v.limitedBy || r.match == matchLimited || allowedByIdentity):
 		return Decision{Reason: v.limitedBy}
 	case r.delegation.Statement > 0:
-		return Decision{Reason: NoIdentity, Via: r.delegation}
+		return Decision{Reason: NoIdentity, DelegatedBy: r.delegation}
 	}
 	return Decision{Reason: NoResource}
 }
@@ -363,11 +363,11 @@ func (v *verdict) crossAccount() Decision {
 	case v.e.Principal.Kind == Root:
 		return Decision{Allowed: true, Reason: ByRoot, By: given}
 	case !v.identity.allows():
-		return Decision{Reason: NoIdentity, Via: given}
+		return Decision{Reason: NoIdentity, DelegatedBy: given}
 	case v.limitedBy != 0:
 		return Decision{Reason: v.limitedBy}
 	}
-	return Decision{Allowed: true, Reason: ByIdentity, By: v.identity.allow, Via: given}
+	return Decision{Allowed: true, Reason: ByIdentity, By: v.identity.allow, DelegatedBy: given}
 }
 
 // SupportsCrossAccount reports whether principals in other accounts can use the action.

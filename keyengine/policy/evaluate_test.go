@@ -42,7 +42,7 @@ func TestDefaultPolicyDelegates(t *testing.T) {
 	if d.By.Policy != "mine" {
 		t.Errorf("deciding policy = %q, want mine", d.By.Policy)
 	}
-	if d.Via.Statement != 1 {
-		t.Errorf("delegating statement = %v, want 1", d.Via.Statement)
+	if d.DelegatedBy.Statement != 1 {
+		t.Errorf("delegating statement = %v, want 1", d.DelegatedBy.Statement)
 	}
 }

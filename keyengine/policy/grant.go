@@ -55,7 +55,7 @@ func (v *verdict) withGrant(d Decision, id string, reason Reason) Decision {
 	case d.Reason == v.limitedBy:
 		return d
 	}
-	return Decision{Reason: reason, Via: where}
+	return Decision{Reason: reason, DelegatedBy: where}
 }
 
 // findGrant returns the ID of a grant that allows the operation, or "", and whether the caller's

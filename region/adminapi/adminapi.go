@@ -25,7 +25,7 @@
 //	                           account and with it from (least key ID), id (repeatable) and limit
 //	GET  /v1/serves            succeeds if the node could serve an Encrypt request
 //	GET  /v1/keys/{id}         KeyState; query: account, seq or at (ms) for a past state
-//	POST /v1/explain           AuthQuery -> ExplainResponse: explain an authorization decision
+//	POST /v1/explain           Question -> ExplainResponse: explain an authorization decision
 //	POST /v1/checkpoint        Checkpoint: a consistent copy of the state for `verify`
 //	GET  /v1/ring/check        RingCheck: unwrap all key material
 //	GET  /v1/backup            a snapshot of the state, including the event log

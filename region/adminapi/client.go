@@ -469,7 +469,7 @@ func lines[T any](ctx context.Context, c *Client, path string) iter.Seq2[T, erro
 
 // Key returns the state of a key in the node's Region, now or in the past. An unknown key is not an
 // error; see KeyState.Known.
-func (c *Client) Key(ctx context.Context, id string, at Point) (s KeyState, err error) {
+func (c *Client) Key(ctx context.Context, id string, at KeyQuery) (s KeyState, err error) {
 	v := url.Values{}
 	if at.Account != "" {
 		v.Set("account", at.Account)

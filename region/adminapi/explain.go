@@ -9,8 +9,8 @@ import (
 	"github.com/meridian-kms/meridian/region"
 )
 
-// AuthQuery asks whether a principal is authorized for an action in one Region.
-type AuthQuery struct {
+// Question asks whether a principal is authorized for an action in one Region.
+type Question struct {
 	Principal string            `json:"principal"`     // ARN or service name
 	Action    string            `json:"action"`        // such as kms:Decrypt
 	Key       string            `json:"key,omitempty"` // key ID, ARN or alias; empty for actions without a key
@@ -44,6 +44,6 @@ type ExplainResponse struct {
 }
 
 // Explain evaluates an authorization request and returns the decision with its reasons.
-func (c *Client) Explain(ctx context.Context, q AuthQuery) (r ExplainResponse, err error) {
+func (c *Client) Explain(ctx context.Context, q Question) (r ExplainResponse, err error) {
 	return r, c.call(ctx, http.MethodPost, "/v1/explain", q, &r)
 }

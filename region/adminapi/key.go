@@ -2,8 +2,8 @@ package adminapi
 
 import "github.com/meridian-kms/meridian/keyengine/kmsapi"
 
-// Point selects a past state of a key. The zero value selects the current state.
-type Point struct {
+// KeyQuery selects a past state of a key. The zero value selects the current state.
+type KeyQuery struct {
 	Account  string // needed only if the key ID exists in several accounts
 	Seq      uint64 // state as of this event log record
 	AtMillis int64  // state as of this Region time, in Unix milliseconds
@@ -91,10 +91,10 @@ type OwnState struct {
 	ReplicaStatuses []ReplicaStatus  `json:"knows,omitempty"` // only on the primary
 	Obligations     []PendingMessage `json:"owes,omitempty"`
 	Handoffs        []HandoffRecord  `json:"handovers,omitempty"` // those known to this Region
-	// GrantList holds the first 100 grants in ID order. It is set only for [Point.Grants].
+	// GrantList holds the first 100 grants in ID order. It is set only for [KeyQuery.Grants].
 	GrantList []kmsapi.GrantListEntry `json:"grantList,omitempty"`
 	// TagList holds the tags with key and value apart, since both may contain "=". It is set only for
-	// [Point.Grants] and by [Client.EveryKeyWithTags].
+	// [KeyQuery.Grants] and by [Client.EveryKeyWithTags].
 	TagList []kmsapi.Tag `json:"tagList,omitempty"`
 }
 

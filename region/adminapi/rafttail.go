@@ -25,12 +25,12 @@ type RaftEntry struct {
 	Kind string `json:"kind"`
 
 	// The remaining fields describe a log record, unless a later release wrote it in a newer format.
-	Operations []string `json:"operations,omitempty"` // without duplicates
-	Request    string   `json:"request,omitempty"`    // the first of them that belongs to the KMS API
-	Commands   int      `json:"commands,omitempty"`   // more than one in a group commit
-	Keys       int      `json:"keys,omitempty"`       // the number of keys that it changes
-	Key        string   `json:"key,omitempty"`        // the key's ID, if Keys is 1
-	Rejected   bool     `json:"rejected,omitempty"`   // it was decided in another term, so no node applies it
+	Operations   []string `json:"operations,omitempty"` // without duplicates
+	KMSOperation string   `json:"request,omitempty"`    // the first of them that belongs to the KMS API
+	Commands     int      `json:"commands,omitempty"`   // more than one in a group commit
+	Keys         int      `json:"keys,omitempty"`       // the number of keys that it changes
+	Key          string   `json:"key,omitempty"`        // the key's ID, if Keys is 1
+	Rejected     bool     `json:"rejected,omitempty"`   // it was decided in another term, so no node applies it
 }
 
 // RaftTail returns the end of the node's Raft log, without the entries after the index end, unless that is 0.

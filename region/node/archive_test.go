@@ -41,7 +41,7 @@ func TestOldRecordsAreArchived(t *testing.T) {
 		ctx, names := t.Context(), c.File.Regions[0].Names()
 		admin := func(name string) *adminapi.Client { return must(c.Connect(name))(t) }
 		id := *create(c, kms.CreateKeyInput{}).KeyId
-		then := must(admin(east).Key(ctx, id, adminapi.Point{}))(t)
+		then := must(admin(eastNode).Key(ctx, id, adminapi.KeyQuery{}))(t)
 		archiveBeyond := func(beyond uint64) {
 			t.Helper()
 			for range 50 {
@@ -59,7 +59,7 @@ func TestOldRecordsAreArchived(t *testing.T) {
 		c.Stop(names[2])
 		archiveBeyond(then.Seq + 1)
 		c.Start(names[2])
-		archiveBeyond(c.Nodes[east].Status().Archived + 1)
+		archiveBeyond(c.Nodes[eastNode].Status().Archived + 1)
 
 		eventRange := func(name string) (first, last uint64, err error) {
 			for e, err := range admin(name).Events(ctx, adminapi.EventQuery{}) {
@@ -77,7 +77,7 @@ func TestOldRecordsAreArchived(t *testing.T) {
 			if first, last, err := eventRange(name); err != nil || first != 1 || last <= c.Nodes[name].Status().Archived {
 				t.Errorf("%s listed records %d to %d, %v", name, first, last, err)
 			}
-			now, err := admin(name).Key(ctx, id, adminapi.Point{Seq: then.Seq})
+			now, err := admin(name).Key(ctx, id, adminapi.KeyQuery{Seq: then.Seq})
 			if now.Head = then.Head; err != nil || !reflect.DeepEqual(now, then) {
 				t.Errorf("%s returned past state %+v, want %+v; %v", name, now, then, err)
 			}
@@ -98,11 +98,11 @@ func TestOldRecordsAreArchived(t *testing.T) {
 		}
 
 		ok(t, os.Remove(must(filepath.Glob(filepath.Join(place, "us-east-1", "*.gz")))(t)[0]))
-		first, last, err := eventRange(east)
+		first, last, err := eventRange(eastNode)
 		if seen := fmt.Sprint(err); !strings.Contains(seen, "is missing the file that ends with record") || first < 2 || last <= first {
 			t.Errorf("without a file: records %d to %d, %s", first, last, seen)
 		}
-		if _, err := admin(east).Key(ctx, id, adminapi.Point{Seq: then.Seq}); err == nil || !strings.Contains(err.Error(), "is missing the file") {
+		if _, err := admin(eastNode).Key(ctx, id, adminapi.KeyQuery{Seq: then.Seq}); err == nil || !strings.Contains(err.Error(), "is missing the file") {
 			t.Errorf("replay with a missing archive file: %v", err)
 		}
 	})
@@ -116,7 +116,7 @@ func TestRegionsSavePeerLogHeads(t *testing.T) {
 		create(c, kms.CreateKeyInput{})
 		c.AwaitFeatureLevel()
 		time.Sleep(time.Minute)
-		for by, about := range map[string]string{west: "us-east-1", east: "eu-west-1"} {
+		for by, about := range map[string]string{westNode: "us-east-1", eastNode: "eu-west-1"} {
 			line, _, _ := bytes.Cut(must(os.ReadFile(c.Dir.Node(by).Heads()))(t), []byte("\n"))
 			var head replication.Head
 			ok(t, json.Unmarshal(line, &head))

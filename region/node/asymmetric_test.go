@@ -23,7 +23,7 @@ func TestAllKeyTypesWorkAcrossRegions(t *testing.T) {
 		c.Ready()
 		checkCrossRegionVerify(c, types.KeySpecEccNistP256, types.SigningAlgorithmSpecEcdsaSha256)
 
-		ctx, local, remote := t.Context(), c.Client(east), c.Client(west)
+		ctx, local, remote := t.Context(), c.Client(eastNode), c.Client(westNode)
 		message := []byte("of one Region, for another")
 		macs := replicated(c, kms.CreateKeyInput{KeySpec: types.KeySpecHmac256, KeyUsage: types.KeyUsageTypeGenerateVerifyMac})
 		mac := must(remote.GenerateMac(ctx, &kms.GenerateMacInput{KeyId: macs, Message: message, MacAlgorithm: types.MacAlgorithmSpecHmacSha256}))(t)

@@ -23,7 +23,7 @@ func TestAttackCapturedSignature(t *testing.T) {
 		c := nodetest.New(t, 3, "us-east-1")
 		c.Ready()
 		capture := func(operation string) func(name string) (int, string) {
-			n, _ := c.File.Node(east)
+			n, _ := c.File.Node(eastNode)
 			captured := signed(t, c.Caller, n, operation, "{}")
 			return func(name string) (int, string) {
 				n, _ := c.File.Node(name)
@@ -34,14 +34,14 @@ func TestAttackCapturedSignature(t *testing.T) {
 			}
 		}
 		create := capture("CreateKey")
-		for _, name := range []string{east, "us-east-1/2"} {
+		for _, name := range []string{eastNode, "us-east-1/2"} {
 			if status, output := create(name); status != http.StatusOK {
 				t.Fatalf("identical request within one second: %d %s", status, output)
 			}
 		}
 		time.Sleep(5 * time.Second)
 		keys := func() int {
-			_, output := capture("ListKeys")(east)
+			_, output := capture("ListKeys")(eastNode)
 			return strings.Count(output, "KeyArn")
 		}
 		before := keys()
@@ -68,7 +68,7 @@ func TestAttackExplainAnotherAccount(t *testing.T) {
 		key := create(c, kms.CreateKeyInput{Policy: new(`{"Version":"2012-10-17","Statement":[
 			{"Effect":"Allow","Principal":{"AWS":"arn:aws:iam::000000000000:root"},"Action":"kms:*","Resource":"*"},
 			{"Effect":"Allow","Principal":{"AWS":"111122223333"},"Action":"kms:Encrypt","Resource":"*","Condition":{"StringEquals":{"kms:EncryptionContext:project":"secret-name"}}}]}`)})
-		n, _ := c.File.Node(east)
+		n, _ := c.File.Node(eastNode)
 		query := func(account, key string) string {
 			r := signed(t, static(account, "test", ""), n, "Encrypt", `{"KeyId":"`+key+`","Plaintext":"eA=="}`)
 			r.Header.Set("X-Meridian-Explain", "1")
@@ -92,14 +92,14 @@ func TestAttackBypassAuditLog(t *testing.T) {
 		c := nodetest.New(t, 1, "us-east-1")
 		c.Ready()
 		key := create(c, kms.CreateKeyInput{})
-		encrypted := must(c.Client(east).Encrypt(t.Context(), &kms.EncryptInput{KeyId: key.KeyId, Plaintext: []byte("x")}))(t)
-		admin := must(c.Connect(east))(t)
+		encrypted := must(c.Client(eastNode).Encrypt(t.Context(), &kms.EncryptInput{KeyId: key.KeyId, Plaintext: []byte("x")}))(t)
+		admin := must(c.Connect(eastNode))(t)
 		input := must(json.Marshal(map[string]any{"CiphertextBlob": encrypted.CiphertextBlob}))(t)
 		for _, account := range []string{"000000000000", "111122223333"} { // the key's owner, and a denied account
 			must(admin.Call(t.Context(), adminapi.Call{Account: account, Operation: "Decrypt", Input: input}))(t)
 		}
 		var got []string
-		for _, record := range auditRecords(c, east) {
+		for _, record := range auditRecords(c, eastNode) {
 			if e := &record.Event; e.Name == "Decrypt" && record.Concerns(*key.Arn) {
 				got = append(got, e.Identity.Account+" "+e.ErrorCode+" "+e.UserAgent)
 			}
@@ -115,10 +115,10 @@ func TestAttackBypassAuditLog(t *testing.T) {
 func TestAttackPublicSecretBesideAccessKeys(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := withCallers(t, func(*node.Config) {}, 1, "us-east-1")
-		_, err := c.Client(east).ListKeys(t.Context(), nil)
+		_, err := c.Client(eastNode).ListKeys(t.Context(), nil)
 		wantCode(t, "with the file's access key", err, "")
 		for _, id := range []string{"test", "111122223333"} {
-			_, err := clientAs(c, static(id, "test", ""), east).ListKeys(t.Context(), nil)
+			_, err := clientAs(c, static(id, "test", ""), eastNode).ListKeys(t.Context(), nil)
 			wantCode(t, "as "+id, err, "UnrecognizedClientException")
 		}
 	})

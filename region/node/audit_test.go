@@ -82,12 +82,12 @@ func TestBothRegionsAuditCrossRegionRequests(t *testing.T) {
 		c.Ready()
 		c.AwaitFeatureLevel()
 		id := replicated(c, kms.CreateKeyInput{})
-		ok(t, movePrimaryToWest(t, c.Client(east), id))
-		c.Eventually("the primary has moved", func() bool { return isPrimary(describeKey(c, west, id)) })
-		c.AwaitReplication(west)
+		ok(t, movePrimaryToWest(t, c.Client(eastNode), id))
+		c.Eventually("the primary has moved", func() bool { return isPrimary(describeKey(c, westNode, id)) })
+		c.AwaitReplication(westNode)
 		seen := map[string]int{}     // count by Region, operation and caller
 		requests := map[string]int{} // count by operation and request ID
-		for _, name := range []string{east, west} {
+		for _, name := range []string{eastNode, westNode} {
 			for _, record := range auditRecords(c, name) {
 				e := &record.Event
 				if e.ReadOnly {
@@ -123,7 +123,7 @@ func TestBothRegionsAuditCrossRegionRequests(t *testing.T) {
 func TestAuditEdgeCases(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := withCallers(t, func(config *node.Config) { config.Throttle = throttle.Profile{"EnableKey": 0} }, 1, "us-east-1")
-		ctx, client, alias := t.Context(), c.Client(east), new("alias/gone")
+		ctx, client, alias := t.Context(), c.Client(eastNode), new("alias/gone")
 		key := create(c, kms.CreateKeyInput{})
 		must(client.CreateAlias(ctx, &kms.CreateAliasInput{AliasName: alias, TargetKeyId: key.KeyId}))(t)
 		must(client.UpdateAlias(ctx, &kms.UpdateAliasInput{AliasName: alias, TargetKeyId: key.KeyId}))(t)
@@ -131,20 +131,20 @@ func TestAuditEdgeCases(t *testing.T) {
 		_, err := client.EnableKey(ctx, &kms.EnableKeyInput{KeyId: key.KeyId}, func(o *kms.Options) { o.RetryMaxAttempts = 1 })
 		wantCode(t, "throttled request", err, "ThrottlingException")
 		wrong := static("AKIAADMINEXAMPLE0001", "wrong", "")
-		_, err = clientAs(c, wrong, east).DisableKey(ctx, &kms.DisableKeyInput{KeyId: key.KeyId})
+		_, err = clientAs(c, wrong, eastNode).DisableKey(ctx, &kms.DisableKeyInput{KeyId: key.KeyId})
 		wantCode(t, "with a wrong secret", err, "InvalidSignatureException")
-		tokens := sts.NewFromConfig(c.Config(east, admin))
+		tokens := sts.NewFromConfig(c.Config(eastNode, admin))
 		must(tokens.GetCallerIdentity(ctx, nil))(t)
 		session := must(tokens.GetSessionToken(ctx, &sts.GetSessionTokenInput{DurationSeconds: new(int32(900))}))(t).Credentials
 		_, err = tokens.AssumeRole(ctx, &sts.AssumeRoleInput{
 			RoleArn: new("arn:aws:iam::111122223333:role/none"), RoleSessionName: new("s1"), Tags: []ststypes.Tag{{Key: new("a"), Value: new("b")}},
 		})
 		wantCode(t, "a role that is not there", err, "AccessDenied")
-		_, err = sts.NewFromConfig(c.Config(east, wrong)).GetCallerIdentity(ctx, nil)
+		_, err = sts.NewFromConfig(c.Config(eastNode, wrong)).GetCallerIdentity(ctx, nil)
 		wantCode(t, "with a wrong secret", err, "SignatureDoesNotMatch")
 
 		var got []string
-		for _, record := range auditRecords(c, east) {
+		for _, record := range auditRecords(c, eastNode) {
 			e := &record.Event
 			got = append(got, strings.TrimRight(e.Name+" "+e.ErrorCode+" "+strings.ReplaceAll(resourceARNs(record), "arn:aws:kms:us-east-1:111122223333:", ""), " "))
 			for _, secret := range []string{*session.SecretAccessKey, *session.SessionToken, "admins-secret"} {

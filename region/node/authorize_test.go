@@ -26,7 +26,7 @@ import (
 // grantToAlice grants the user alice permission to encrypt with key.
 func grantToAlice(c *nodetest.Cluster, key *string) *kms.CreateGrantOutput {
 	c.T.Helper()
-	return must(c.Client(east).CreateGrant(c.T.Context(), &kms.CreateGrantInput{
+	return must(c.Client(eastNode).CreateGrant(c.T.Context(), &kms.CreateGrantInput{
 		KeyId: key, GranteePrincipal: new("arn:aws:iam::111122223333:user/alice"), Operations: []types.GrantOperation{types.GrantOperationEncrypt},
 	}))(c.T)
 }
@@ -52,7 +52,7 @@ func TestGrantTokens(t *testing.T) {
 		for _, name := range names {
 			wantCode(t, name+" a minute later", encrypt(c, name, key.KeyId), "")
 		}
-		must(c.Client(east).RevokeGrant(t.Context(), &kms.RevokeGrantInput{KeyId: key.KeyId, GrantId: granted.GrantId}))(t)
+		must(c.Client(eastNode).RevokeGrant(t.Context(), &kms.RevokeGrantInput{KeyId: key.KeyId, GrantId: granted.GrantId}))(t)
 		for _, name := range names {
 			denied(t, name+" after the revocation", encrypt(c, name, key.KeyId, *granted.GrantToken))
 		}
@@ -65,18 +65,18 @@ func TestAccessDeniedMessages(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := withCallers(t, func(*node.Config) {}, 1, "us-east-1")
 		key := create(c, kms.CreateKeyInput{})
-		sealed := must(c.Client(east).Encrypt(t.Context(), &kms.EncryptInput{KeyId: key.KeyId, Plaintext: []byte("x")}))(t).CiphertextBlob
+		sealed := must(c.Client(eastNode).Encrypt(t.Context(), &kms.EncryptInput{KeyId: key.KeyId, Plaintext: []byte("x")}))(t).CiphertextBlob
 		denying := create(c, kms.CreateKeyInput{Policy: new(strings.Replace(accountPolicy, `"Statement" : [`, `"Statement" : [ {"Effect":"Deny","Principal":{"AWS":"`+aliceARN+`"},"Action":"kms:Encrypt","Resource":"*"},`, 1))})
-		granted := must(c.Client(east).CreateGrant(t.Context(), &kms.CreateGrantInput{
+		granted := must(c.Client(eastNode).CreateGrant(t.Context(), &kms.CreateGrantInput{
 			KeyId: key.KeyId, GranteePrincipal: new("arn:aws:iam::111122223333:user/admin"), Operations: []types.GrantOperation{types.GrantOperationEncrypt},
 		}))(t)
 
-		_, err := clientAs(c, alice, east).Decrypt(t.Context(), &kms.DecryptInput{CiphertextBlob: sealed})
+		_, err := clientAs(c, alice, eastNode).Decrypt(t.Context(), &kms.DecryptInput{CiphertextBlob: sealed})
 		denied(t, "Decrypt", err, "User: "+aliceARN+" is not authorized to perform: kms:Decrypt on resource: "+*key.Arn+" because no identity-based policy allows the kms:Decrypt action")
-		_, err = clientAs(c, alice, east).RetireGrant(t.Context(), &kms.RetireGrantInput{KeyId: key.Arn, GrantId: granted.GrantId})
+		_, err = clientAs(c, alice, eastNode).RetireGrant(t.Context(), &kms.RetireGrantInput{KeyId: key.Arn, GrantId: granted.GrantId})
 		denied(t, "RetireGrant", err, "User: "+aliceARN+" is not authorized to perform: kms:RetireGrant on resource: "+*key.Arn+" because no identity-based policy allows the kms:RetireGrant action")
-		denied(t, "Encrypt with an invalid grant token", encrypt(c, east, key.KeyId, "no token"), "kms:Encrypt on resource: "+*key.Arn+" because no identity-based policy allows the kms:Encrypt action")
-		denied(t, "Encrypt", encrypt(c, east, denying.KeyId), "kms:Encrypt on resource: "+*denying.Arn+" with an explicit deny in a resource-based policy")
+		denied(t, "Encrypt with an invalid grant token", encrypt(c, eastNode, key.KeyId, "no token"), "kms:Encrypt on resource: "+*key.Arn+" because no identity-based policy allows the kms:Encrypt action")
+		denied(t, "Encrypt", encrypt(c, eastNode, denying.KeyId), "kms:Encrypt on resource: "+*denying.Arn+" with an explicit deny in a resource-based policy")
 	})
 }
 
@@ -105,7 +105,7 @@ func TestHeadersInConditions(t *testing.T) {
 			{"matching user agent", "User-Agent", "backup/2", alice, ""},
 			{"another agent", "User-Agent", "restore/2", alice, "AccessDeniedException"},
 		} {
-			_, err := clientAs(c, call.caller, east).Encrypt(t.Context(), &kms.EncryptInput{KeyId: key.Arn, Plaintext: []byte("x")},
+			_, err := clientAs(c, call.caller, eastNode).Encrypt(t.Context(), &kms.EncryptInput{KeyId: key.Arn, Plaintext: []byte("x")},
 				kms.WithAPIOptions(smithyhttp.SetHeaderValue(call.header, call.value)))
 			wantCode(t, call.what, err, call.code)
 		}
@@ -130,7 +130,7 @@ func TestAttestationInConditions(t *testing.T) {
 				{"Effect":"Allow","Principal":"*","Action":"kms:GenerateDataKey","Resource":"*",
 				 "Condition":{"StringEquals":{"kms:RecipientAttestation:`+register+`":"`+strings.Repeat("00", 48)+`"}}},`, 1))})
 			for kind, document := range documents {
-				_, err := clientAs(c, alice, east).GenerateDataKey(t.Context(), &kms.GenerateDataKeyInput{
+				_, err := clientAs(c, alice, eastNode).GenerateDataKey(t.Context(), &kms.GenerateDataKeyInput{
 					KeyId:     key.KeyId,
 					KeySpec:   types.DataKeySpecAes256,
 					Recipient: &types.RecipientInfo{AttestationDocument: document, KeyEncryptionAlgorithm: types.KeyEncryptionMechanismRsaesOaepSha256},
@@ -170,11 +170,11 @@ func TestLagProfileDelaysGrants(t *testing.T) {
 				}
 				setProfile(1, lagprofile.Profile{Grants: lagprofile.Fixed(test.profile)})
 				key := create(c, kms.CreateKeyInput{}).KeyId
-				wantCode(t, "with the token", encrypt(c, east, key, *grantToAlice(c, key).GrantToken), "")
+				wantCode(t, "with the token", encrypt(c, eastNode, key, *grantToAlice(c, key).GrantToken), "")
 				wantCodes := map[bool]string{true: "AccessDeniedException"}
-				wantCode(t, "without the token", encrypt(c, east, key), wantCodes[test.late])
+				wantCode(t, "without the token", encrypt(c, eastNode, key), wantCodes[test.late])
 				setProfile(2, lagprofile.Profile{})
-				wantCode(t, "after clearing the profile", encrypt(c, east, key), wantCodes[test.late && test.explicit != nil])
+				wantCode(t, "after clearing the profile", encrypt(c, eastNode, key), wantCodes[test.late && test.explicit != nil])
 			})
 		})
 	}
@@ -186,12 +186,12 @@ func TestDestinationRegionAuthorizes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := withCallers(t, func(config *node.Config) { config.Cluster.Explain = true }, 1, "us-east-1", "eu-west-1")
 		c.AwaitFeatureLevel() // until the link is up, a denial would be asynchronous
-		client := clientAs(c, eastOnlyUser, east)
+		client := clientAs(c, eastOnlyUser, eastNode)
 		id := must(client.CreateKey(t.Context(), &kms.CreateKeyInput{MultiRegion: new(true)}))(t).KeyMetadata.KeyId
 		denied(t, "ReplicateKey", replicateToWest(t, client, id), "kms:CreateKey on resource: *")
 		replicate(c, id)
 		denied(t, "UpdatePrimaryRegion", movePrimaryToWest(t, client, id), "kms:UpdatePrimaryRegion on resource: arn:aws:kms:eu-west-1:111122223333:key/"+*id)
-		wantCode(t, "UpdatePrimaryRegion by an authorized caller", movePrimaryToWest(t, c.Client(east), id), "")
+		wantCode(t, "UpdatePrimaryRegion by an authorized caller", movePrimaryToWest(t, c.Client(eastNode), id), "")
 
 		out := must(client.DescribeKey(t.Context(), &kms.DescribeKeyInput{KeyId: id}, kms.WithAPIOptions(smithyhttp.AddHeaderValue("X-Meridian-Explain", "1"))))(t)
 		var list []region.Explanation
@@ -226,8 +226,8 @@ func TestSoftAuthorization(t *testing.T) {
 					config.Logger = slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelWarn}))
 				}, 1, "us-east-1")
 				key := create(c, kms.CreateKeyInput{})
-				wantCode(t, "unauthorized Encrypt", encrypt(c, east, key.KeyId), map[string]string{"": "AccessDeniedException"}[mode])
-				c.Stop(east)
+				wantCode(t, "unauthorized Encrypt", encrypt(c, eastNode, key.KeyId), map[string]string{"": "AccessDeniedException"}[mode])
+				c.Stop(eastNode)
 				var output []string
 				for line := range strings.Lines(log.String()) {
 					if strings.Contains(line, "authorization is soft") {

@@ -17,26 +17,26 @@ func TestReplicationResumesAfterNATSOutage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		closed := true
 		c := nodetest.NewWith(t, func(c *node.Config) {
-			if closed && c.Node.Name == west {
+			if closed && c.Node.Name == westNode {
 				c.Node.NATS = "127.0.0.1:0" // differs from the address in cluster.json
 			}
 		}, 1, "us-east-1", "eu-west-1")
 		c.Ready()
 		id := create(c, kms.CreateKeyInput{MultiRegion: new(true)}).KeyId
-		ok(t, replicateToWest(t, c.Client(east), id))
+		ok(t, replicateToWest(t, c.Client(eastNode), id))
 		time.Sleep(time.Minute)
-		if lags := must(must(c.Connect(east))(t).Lag(t.Context()))(t); len(lags) != 1 || lags[0].LinkUp || lags[0].PendingKeys != 1 {
+		if lags := must(must(c.Connect(eastNode))(t).Lag(t.Context()))(t); len(lags) != 1 || lags[0].LinkUp || lags[0].PendingKeys != 1 {
 			t.Errorf("while the port is closed: %+v", lags)
 		}
-		if state := describeKey(c, west, id).KeyState; state != gone {
+		if state := describeKey(c, westNode, id).KeyState; state != gone {
 			t.Errorf("the replica is %s, though no message could reach its Region", state)
 		}
 		closed = false
-		c.Stop(west)
-		c.Start(west)
+		c.Stop(westNode)
+		c.Start(westNode)
 		c.Ready()
-		c.AwaitReplication(east)
-		if !decrypts(c, west, id, encryptOn(c, east, id)) {
+		c.AwaitReplication(eastNode)
+		if !decrypts(c, westNode, id, encryptOn(c, eastNode, id)) {
 			t.Error("eu-west-1 cannot decrypt")
 		}
 	})

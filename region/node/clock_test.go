@@ -38,7 +38,7 @@ func TestPrimaryDeletionWaitsForReplica(t *testing.T) {
 		c := nodetest.New(t, 1, "us-east-1", "eu-west-1")
 		c.Ready()
 		id := replicated(c, kms.CreateKeyInput{})
-		for _, name := range []string{west, east} {
+		for _, name := range []string{westNode, eastNode} {
 			must(c.Client(name).ScheduleKeyDeletion(t.Context(), &kms.ScheduleKeyDeletionInput{KeyId: id, PendingWindowInDays: new(int32(7))}))(t)
 		}
 		for _, then := range []struct {
@@ -50,9 +50,9 @@ func TestPrimaryDeletionWaitsForReplica(t *testing.T) {
 			{13, types.KeyStatePendingDeletion, gone},
 			{14, gone, gone},
 		} {
-			advance(c, then.days, east, west)
+			advance(c, then.days, eastNode, westNode)
 			time.Sleep(10 * time.Second) // wait for replication
-			if e, w := describeKey(c, east, id).KeyState, describeKey(c, west, id).KeyState; e != then.primary || w != then.copy {
+			if e, w := describeKey(c, eastNode, id).KeyState, describeKey(c, westNode, id).KeyState; e != then.primary || w != then.copy {
 				t.Fatalf("after %d days the primary is %s, the replica %s", then.days, e, w)
 			}
 		}
@@ -63,7 +63,7 @@ func TestAdminClock(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := nodetest.New(t, 1, "us-east-1")
 		c.Ready()
-		client, key := must(c.Connect(east))(t), create(c, kms.CreateKeyInput{})
+		client, key := must(c.Connect(eastNode))(t), create(c, kms.CreateKeyInput{})
 		fresh := must(client.Clock(t.Context()))(t)
 		if fresh.OffsetMillis != 0 {
 			t.Errorf("a new node's clock offset = %v, want 0", fresh.OffsetMillis)
@@ -74,7 +74,7 @@ func TestAdminClock(t *testing.T) {
 		if fresh.Region != "us-east-1" {
 			t.Errorf("the clock's Region = %q, want us-east-1", fresh.Region)
 		}
-		must(c.Client(east).EnableKeyRotation(t.Context(), &kms.EnableKeyRotationInput{KeyId: key.KeyId, RotationPeriodInDays: new(int32(90))}))(t)
+		must(c.Client(eastNode).EnableKeyRotation(t.Context(), &kms.EnableKeyRotationInput{KeyId: key.KeyId, RotationPeriodInDays: new(int32(90))}))(t)
 		next := must(client.Clock(t.Context()))(t).Next
 		if next == nil {
 			t.Fatal("no work is scheduled, want a rotation")
@@ -90,14 +90,14 @@ func TestAdminClock(t *testing.T) {
 				t.Errorf("offset %d: %v", offset, err)
 			}
 		}
-		advance(c, 91, east)
-		c.Stop(east) // the offset must survive a restart
-		c.Start(east)
+		advance(c, 91, eastNode)
+		c.Stop(eastNode) // the offset must survive a restart
+		c.Start(eastNode)
 		c.Ready()
-		if now := describeKey(c, east, key.KeyId); now.CurrentKeyMaterialId == nil || *now.CurrentKeyMaterialId == *key.CurrentKeyMaterialId {
+		if now := describeKey(c, eastNode, key.KeyId); now.CurrentKeyMaterialId == nil || *now.CurrentKeyMaterialId == *key.CurrentKeyMaterialId {
 			t.Errorf("90 days and one later the key has its first material: %+v", now)
 		}
-		if k, err := must(c.Connect(east))(t).Clock(t.Context()); err != nil || k.OffsetMillis != 91*dayMillis {
+		if k, err := must(c.Connect(eastNode))(t).Clock(t.Context()); err != nil || k.OffsetMillis != 91*dayMillis {
 			t.Errorf("after a restart: %+v, %v", k, err)
 		}
 	})

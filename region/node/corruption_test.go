@@ -44,10 +44,10 @@ func populatedDir(t *testing.T) layout.Dir {
 			time.Sleep(2 * time.Minute) // wait for a Raft snapshot
 		}
 		create(c, kms.CreateKeyInput{})
-		c.Stop(east)
+		c.Stop(eastNode)
 		c.File.Regions[0].Bootstrapped = true
 		ok(t, layout.WriteCluster(c.Dir, &c.File))
-		place := string(c.Dir.Node(east)) // a symlink to the simulated machine's directory
+		place := string(c.Dir.Node(eastNode)) // a symlink to the simulated machine's directory
 		machine := must(filepath.EvalSymlinks(place))(t)
 		ok(t, errors.Join(os.Remove(place), os.Rename(machine, place)))
 		copyDir(t, dir, c.Dir)
@@ -62,7 +62,7 @@ func TestFileCorruption(t *testing.T) {
 	sizetest.Slow(t)
 	seeds := sizetest.Budget(t, 48)
 	dir := populatedDir(t)
-	want, err := statedb.Verify(nil, dir.Node(east).State(), domain(), nil)
+	want, err := statedb.Verify(nil, dir.Node(eastNode).State(), domain(), nil)
 	if err != nil || len(want.Problems) > 0 {
 		t.Fatal(want, err)
 	}
@@ -82,11 +82,11 @@ func TestFileCorruption(t *testing.T) {
 			what := fmt.Sprintf("seed %d: %s, %s: start %d", seed, path, how, start+1)
 			err := runOnce(copied)
 			if err == nil {
-				wantComplete(t, what, copied.Node(east), want.Meta)
+				wantComplete(t, what, copied.Node(eastNode), want.Meta)
 				continue
 			}
 			failures++
-			if text := err.Error(); strings.Contains(text, "\n") || !strings.Contains(text, east) {
+			if text := err.Error(); strings.Contains(text, "\n") || !strings.Contains(text, eastNode) {
 				t.Errorf("%s: unexpected error text: %s", what, text)
 			}
 			if !maps.Equal(imageOf(t, copied), before) {
@@ -156,7 +156,7 @@ func copyDir(t *testing.T, to, from layout.Dir) {
 // runOnce starts the node in dir, waits until it is ready, and stops it. It returns any startup or
 // fatal error.
 func runOnce(dir layout.Dir) error {
-	config, err := node.Load(dir, east, node.Machine{Network: memnet.New().Host()}, slog.New(slog.DiscardHandler))
+	config, err := node.Load(dir, eastNode, node.Machine{Network: memnet.New().Host()}, slog.New(slog.DiscardHandler))
 	if err != nil {
 		return err
 	}

@@ -41,9 +41,9 @@ func TestRequestCost(t *testing.T) {
 	c.Ready()
 	id := *create(c, kms.CreateKeyInput{}).KeyId
 	signer := *create(c, kms.CreateKeyInput{KeySpec: "ECC_NIST_P256", KeyUsage: "SIGN_VERIFY"}).KeyId
-	sealed := must(c.Client(east).Encrypt(t.Context(), &kms.EncryptInput{KeyId: &id, Plaintext: make([]byte, 32)}))(t)
+	sealed := must(c.Client(eastNode).Encrypt(t.Context(), &kms.EncryptInput{KeyId: &id, Plaintext: make([]byte, 32)}))(t)
 	ciphertext, _ := json.Marshal(sealed.CiphertextBlob)
-	node, _ := c.File.Node(east)
+	node, _ := c.File.Node(eastNode)
 	const batch = 16
 	for _, x := range []struct {
 		operation, body string // "#" in body is replaced by the request number

@@ -38,7 +38,7 @@ func twoRegions(t *testing.T) *nodetest.Cluster {
 
 // sessionClient returns a us-east-1 client that uses the role session s.
 func sessionClient(c *nodetest.Cluster, s session) *kms.Client {
-	role := stscreds.NewAssumeRoleProvider(sts.NewFromConfig(c.Config(east, admin)), "arn:aws:iam::111122223333:role/envoy", func(o *stscreds.AssumeRoleOptions) {
+	role := stscreds.NewAssumeRoleProvider(sts.NewFromConfig(c.Config(eastNode, admin)), "arn:aws:iam::111122223333:role/envoy", func(o *stscreds.AssumeRoleOptions) {
 		o.RoleSessionName = "tour"
 		if s.shift != "" {
 			o.Tags = []types.Tag{{Key: aws.String("shift"), Value: &s.shift}}
@@ -53,7 +53,7 @@ func sessionClient(c *nodetest.Cluster, s session) *kms.Client {
 			o.PolicyARNs = []types.PolicyDescriptorType{{Arn: &s.managed}}
 		}
 	})
-	return clientAs(c, aws.NewCredentialsCache(role), east)
+	return clientAs(c, aws.NewCredentialsCache(role), eastNode)
 }
 
 func replicateToWest(t testing.TB, c *kms.Client, id *string) error {
@@ -95,7 +95,7 @@ func TestBothRegionsAuthorizeSession(t *testing.T) {
 		wantCode(t, "ReplicateKey by an authorized caller", replicateToWest(t, sessionClient(c, allowedSession), alone), "")
 		wantCode(t, "UpdatePrimaryRegion by an authorized caller", movePrimaryToWest(t, sessionClient(c, allowedSession), whole), "")
 		c.Eventually("the authorized changes are applied", func() bool {
-			return describeKey(c, west, alone).KeyState == kmstypes.KeyStateEnabled && isPrimary(describeKey(c, west, whole))
+			return describeKey(c, westNode, alone).KeyState == kmstypes.KeyStateEnabled && isPrimary(describeKey(c, westNode, whole))
 		})
 	})
 }
@@ -119,29 +119,29 @@ func TestDeferredAuthorizationAfterPartition(t *testing.T) {
 			ok(t, err)
 		}
 		for _, id := range []*string{moves, stays} {
-			if m := describeKey(c, east, id); m.KeyState != kmstypes.KeyStateUpdating || m.MultiRegionConfiguration.MultiRegionKeyType != kmstypes.MultiRegionKeyTypePrimary {
+			if m := describeKey(c, eastNode, id); m.KeyState != kmstypes.KeyStateUpdating || m.MultiRegionConfiguration.MultiRegionKeyType != kmstypes.MultiRegionKeyTypePrimary {
 				t.Errorf("before the other Region consents, the primary is %s %s", m.KeyState, m.MultiRegionConfiguration.MultiRegionKeyType)
 			}
 		}
 		c.Faults()
 		c.Eventually("the authorized changes are applied", func() bool {
-			return describeKey(c, west, replica).KeyState == kmstypes.KeyStateEnabled && isPrimary(describeKey(c, west, moves))
+			return describeKey(c, westNode, replica).KeyState == kmstypes.KeyStateEnabled && isPrimary(describeKey(c, westNode, moves))
 		})
 		c.Eventually("the denied changes are rolled back", func() bool {
-			local := describeKey(c, east, noReplica)
-			return isPrimary(describeKey(c, east, stays)) && len(local.MultiRegionConfiguration.ReplicaKeys) == 0
+			local := describeKey(c, eastNode, noReplica)
+			return isPrimary(describeKey(c, eastNode, stays)) && len(local.MultiRegionConfiguration.ReplicaKeys) == 0
 		})
-		if m := describeKey(c, west, stays); m.KeyState != kmstypes.KeyStateEnabled || isPrimary(m) {
+		if m := describeKey(c, westNode, stays); m.KeyState != kmstypes.KeyStateEnabled || isPrimary(m) {
 			t.Errorf("replica after a denied promotion: %+v", m)
 		}
-		if m := describeKey(c, west, noReplica); m.KeyState != gone {
+		if m := describeKey(c, westNode, noReplica); m.KeyState != gone {
 			t.Errorf("denied replica exists: %+v", m)
 		}
 		want := map[string]string{
 			"CreateKey " + *noReplica: "AccessDenied", "UpdatePrimaryRegion " + *stays: "AccessDenied",
 			"CreateKey " + *replica: "", "UpdatePrimaryRegion " + *moves: "",
 		}
-		for _, record := range auditRecords(c, west) {
+		for _, record := range auditRecords(c, westNode) {
 			for name, code := range want {
 				operation, id, _ := strings.Cut(name, " ")
 				if record.Event.Name != operation || !strings.Contains(record.Line, id) {
@@ -168,9 +168,9 @@ func withStatement(statement string) *string {
 func replicatedWith(c *nodetest.Cluster, primaryPolicy, replicaPolicy *string) kmstypes.KeyMetadata {
 	key := create(c, kms.CreateKeyInput{MultiRegion: new(true), Policy: primaryPolicy})
 	in := &kms.ReplicateKeyInput{KeyId: key.KeyId, ReplicaRegion: new("eu-west-1"), Policy: replicaPolicy}
-	must(c.Client(east).ReplicateKey(c.T.Context(), in))(c.T)
-	c.Eventually("the replica is enabled", func() bool { return describeKey(c, west, key.KeyId).KeyState == kmstypes.KeyStateEnabled })
-	c.AwaitReplication(east)
+	must(c.Client(eastNode).ReplicateKey(c.T.Context(), in))(c.T)
+	c.Eventually("the replica is enabled", func() bool { return describeKey(c, westNode, key.KeyId).KeyState == kmstypes.KeyStateEnabled })
+	c.AwaitReplication(eastNode)
 	return *key
 }
 
@@ -188,7 +188,7 @@ func TestSecondRegionSeesRequestContext(t *testing.T) {
 			"aws:ViaAWSService":"true","aws:CalledViaLast":"kms.amazonaws.com"}}}`))
 		move := func(source string) error {
 			in := &kms.UpdatePrimaryRegionInput{KeyId: key.Arn, PrimaryRegion: new("eu-west-1")}
-			_, err := clientAs(c, logs, east).UpdatePrimaryRegion(t.Context(), in, kms.WithAPIOptions(
+			_, err := clientAs(c, logs, eastNode).UpdatePrimaryRegion(t.Context(), in, kms.WithAPIOptions(
 				smithyhttp.SetHeaderValue("X-Amz-Source-Arn", source),
 				smithyhttp.SetHeaderValue("X-Amz-Source-Account", "111122223333"),
 			))
@@ -212,7 +212,7 @@ func TestDeferredAuthorizationUsesRequestTime(t *testing.T) {
 		ok(t, replicateToWest(t, sessionClient(c, brief), key))
 		time.Sleep(2 * time.Minute)
 		c.Faults()
-		c.Eventually("the replica is enabled", func() bool { return describeKey(c, west, key).KeyState == kmstypes.KeyStateEnabled })
+		c.Eventually("the replica is enabled", func() bool { return describeKey(c, westNode, key).KeyState == kmstypes.KeyStateEnabled })
 	})
 }
 
@@ -239,12 +239,12 @@ func TestSecondRegionDecidesOnce(t *testing.T) {
 		ok(t, replicateToWest(t, sessionClient(c, allowedSession), replica))
 		ok(t, movePrimaryToWest(t, sessionClient(c, allowedSession), moves))
 		ok(t, os.WriteFile(file, []byte(strings.Replace(identityFile, "name: envoy", "name: successor", 1)), 0o600))
-		must(must(c.Connect(west))(t).ReloadIdentity(t.Context()))(t)
-		if state := describeKey(c, west, replica).KeyState; state != gone {
+		must(must(c.Connect(westNode))(t).ReloadIdentity(t.Context()))(t)
+		if state := describeKey(c, westNode, replica).KeyState; state != gone {
 			t.Fatalf("the replica is already %s", state)
 		}
 		c.Eventually("both changes are applied", func() bool {
-			return describeKey(c, west, replica).KeyState == kmstypes.KeyStateEnabled && isPrimary(describeKey(c, west, moves))
+			return describeKey(c, westNode, replica).KeyState == kmstypes.KeyStateEnabled && isPrimary(describeKey(c, westNode, moves))
 		})
 	})
 }
@@ -256,7 +256,7 @@ func TestFederatedUser(t *testing.T) {
 		c := twoRegions(t)
 		const bob = "arn:aws:sts::111122223333:federated-user/bob"
 		token := func(issuer aws.CredentialsProvider, policy *string) (aws.CredentialsProvider, error) {
-			out, err := sts.NewFromConfig(c.Config(east, issuer)).GetFederationToken(t.Context(), &sts.GetFederationTokenInput{Name: new("bob"), Policy: policy})
+			out, err := sts.NewFromConfig(c.Config(eastNode, issuer)).GetFederationToken(t.Context(), &sts.GetFederationTokenInput{Name: new("bob"), Policy: policy})
 			if err != nil {
 				return nil, err
 			}
@@ -275,21 +275,21 @@ func TestFederatedUser(t *testing.T) {
 		wantCode(t, "an issuer without permission", err, "AccessDenied", "sts:GetFederationToken on resource: "+bob)
 
 		key := create(c, kms.CreateKeyInput{MultiRegion: new(true)}).KeyId
-		denied(t, "limited to us-east-1", replicateToWest(t, clientAs(c, must(token(admin, allow("us-east-1")))(t), east), key), bob, "kms:CreateKey", "no session policy")
+		denied(t, "limited to us-east-1", replicateToWest(t, clientAs(c, must(token(admin, allow("us-east-1")))(t), eastNode), key), bob, "kms:CreateKey", "no session policy")
 		unlimited := must(token(admin, allow("*")))(t)
-		ok(t, replicateToWest(t, clientAs(c, unlimited, east), key))
+		ok(t, replicateToWest(t, clientAs(c, unlimited, eastNode), key))
 		_, err = token(unlimited, nil)
 		wantCode(t, "a federated issuer", err, "AccessDenied", "session credentials")
-		_, err = sts.NewFromConfig(c.Config(east, unlimited)).AssumeRole(t.Context(), &sts.AssumeRoleInput{
+		_, err = sts.NewFromConfig(c.Config(eastNode, unlimited)).AssumeRole(t.Context(), &sts.AssumeRoleInput{
 			RoleArn: new("arn:aws:iam::111122223333:role/envoy"), RoleSessionName: new("tour"),
 		})
 		wantCode(t, "AssumeRole", err, "AccessDenied")
 
-		client := clientAs(c, must(token(admin, nil))(t), east)
+		client := clientAs(c, must(token(admin, nil))(t), eastNode)
 		in := &kms.EncryptInput{KeyId: key, Plaintext: []byte("x")}
 		_, err = client.Encrypt(t.Context(), in)
 		denied(t, "without a session policy", err, "no session policy")
-		grant := must(c.Client(east).CreateGrant(t.Context(), &kms.CreateGrantInput{
+		grant := must(c.Client(eastNode).CreateGrant(t.Context(), &kms.CreateGrantInput{
 			KeyId: key, GranteePrincipal: new(bob), RetiringPrincipal: new(bob), Operations: []kmstypes.GrantOperation{kmstypes.GrantOperationEncrypt},
 		}))(t)
 		must(client.Encrypt(t.Context(), in))(t)

@@ -25,7 +25,7 @@ func awsLikeCluster(t *testing.T) *nodetest.Cluster {
 	}, 1, "us-east-1", "eu-west-1")
 	c.Ready()
 	c.AwaitFeatureLevel()
-	c.AwaitReplication(east)
+	c.AwaitReplication(eastNode)
 	lag := must(lagprofile.Preset("aws-like"))(t)
 	for _, s := range settings {
 		ok(t, s.Set(replication.Settings{Format: replication.SettingsFormat, Version: 1, Lag: lag}))
@@ -39,7 +39,7 @@ func TestPrimaryDoesNotRejectFromDelayedStatus(t *testing.T) {
 	sizetest.Slow(t)
 	synctest.Test(t, func(t *testing.T) {
 		c := awsLikeCluster(t)
-		ctx, local, remote := t.Context(), c.Client(east), c.Client(west)
+		ctx, local, remote := t.Context(), c.Client(eastNode), c.Client(westNode)
 		await := func(name string, id *string, state types.KeyState) {
 			t.Helper()
 			for deadline := time.Now().Add(time.Minute); describeKey(c, name, id).KeyState != state; {
@@ -60,14 +60,14 @@ func TestPrimaryDoesNotRejectFromDelayedStatus(t *testing.T) {
 			ok(t, replicateToWest(t, local, id))
 			rejected(movePrimaryToWest(t, local, id), "is creating")
 			rejected(replicateToWest(t, local, id), "AlreadyExistsException")
-			await(west, id, types.KeyStateEnabled)
+			await(westNode, id, types.KeyStateEnabled)
 			return id
 		}
 		promote := func(id *string) {
 			t.Helper()
 			ok(t, movePrimaryToWest(t, local, id))
-			await(east, id, types.KeyStateEnabled)
-			key := describeKey(c, west, id)
+			await(eastNode, id, types.KeyStateEnabled)
+			key := describeKey(c, westNode, id)
 			if role := key.MultiRegionConfiguration.MultiRegionKeyType; role != types.MultiRegionKeyTypePrimary {
 				t.Errorf("the key is a %s after the move", role)
 			}
@@ -99,8 +99,8 @@ func TestPrimaryDoesNotRejectFromDelayedStatus(t *testing.T) {
 		deletion := &kms.ScheduleKeyDeletionInput{KeyId: id, PendingWindowInDays: new(int32(7))}
 		must(remote.ScheduleKeyDeletion(ctx, deletion))(t)
 		time.Sleep(2 * time.Second)
-		advance(c, 7, west)
-		await(west, id, gone)
+		advance(c, 7, westNode)
+		await(westNode, id, gone)
 		ok(t, replicateToWest(t, local, id))
 	})
 }

@@ -64,13 +64,13 @@ func TestReplicateKeyWaitsForReplica(t *testing.T) {
 				c := withLag(t, tt.lag)
 				id := create(c, kms.CreateKeyInput{MultiRegion: new(true)}).KeyId
 				c.Faults(tt.faults...)
-				c.SetDisk(west, slowLog(tt.write))
+				c.SetDisk(westNode, slowLog(tt.write))
 				began := time.Now()
-				ok(t, replicateToWest(t, c.Client(east), id))
+				ok(t, replicateToWest(t, c.Client(eastNode), id))
 				if took := time.Since(began); took < tt.took || took > tt.took+40*ms {
 					t.Errorf("ReplicateKey took %v, want %v", took, tt.took)
 				}
-				if got := describeKey(c, west, id).KeyState; tt.want != "" && got != tt.want {
+				if got := describeKey(c, westNode, id).KeyState; tt.want != "" && got != tt.want {
 					t.Errorf("the replica is %s, want %s", got, tt.want)
 				}
 			})
@@ -83,13 +83,13 @@ func TestUpdatePrimaryRegionWaitsForTarget(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := withLag(t, lagprofile.Profile{})
 		id := replicated(c, kms.CreateKeyInput{})
-		c.SetDisk(west, slowLog(50*time.Millisecond))
+		c.SetDisk(westNode, slowLog(50*time.Millisecond))
 		began := time.Now()
-		ok(t, movePrimaryToWest(t, c.Client(east), id))
+		ok(t, movePrimaryToWest(t, c.Client(eastNode), id))
 		if took := time.Since(began); took < 50*time.Millisecond || took >= time.Second {
 			t.Errorf("UpdatePrimaryRegion took %v, want the time of the target's write", took)
 		}
-		role := describeKey(c, west, id).MultiRegionConfiguration.MultiRegionKeyType
+		role := describeKey(c, westNode, id).MultiRegionConfiguration.MultiRegionKeyType
 		if role != types.MultiRegionKeyTypePrimary {
 			t.Errorf("the target is still the %s", role)
 		}
@@ -104,7 +104,7 @@ func TestRetryWaitsForTarget(t *testing.T) {
 		o.APIOptions = append(o.APIOptions, header)
 	}
 	retry := func(t *testing.T, c *nodetest.Cluster, send func(context.Context) error) {
-		c.SetDisk(west, slowLog(write))
+		c.SetDisk(westNode, slowLog(write))
 		began := time.Now()
 		ctx, cancel := context.WithTimeout(t.Context(), write/4)
 		defer cancel()
@@ -122,7 +122,7 @@ func TestRetryWaitsForTarget(t *testing.T) {
 			id := create(c, kms.CreateKeyInput{MultiRegion: new(true)}).KeyId
 			retry(t, c, func(ctx context.Context) error {
 				in := &kms.ReplicateKeyInput{KeyId: id, ReplicaRegion: new("eu-west-1")}
-				_, err := c.Client(east).ReplicateKey(ctx, in, sameInvocation)
+				_, err := c.Client(eastNode).ReplicateKey(ctx, in, sameInvocation)
 				return err
 			})
 		})
@@ -133,7 +133,7 @@ func TestRetryWaitsForTarget(t *testing.T) {
 			id := replicated(c, kms.CreateKeyInput{})
 			retry(t, c, func(ctx context.Context) error {
 				in := &kms.UpdatePrimaryRegionInput{KeyId: id, PrimaryRegion: new("eu-west-1")}
-				_, err := c.Client(east).UpdatePrimaryRegion(ctx, in, sameInvocation)
+				_, err := c.Client(eastNode).UpdatePrimaryRegion(ctx, in, sameInvocation)
 				return err
 			})
 		})

@@ -23,7 +23,7 @@ var errBehind = errors.New(
 // state or a past one. Principals and identity policies are always the current ones, because they
 // come from the identity file and not from the log.
 func (a *adminAPI) explain(w http.ResponseWriter, r *http.Request) {
-	var q adminapi.AuthQuery
+	var q adminapi.Question
 	if err := json.NewDecoder(r.Body).Decode(&q); err != nil {
 		writeError(w, http.StatusBadRequest, fmt.Errorf("decode the query of a `meridian explain` request: %w", err))
 		return
@@ -45,7 +45,7 @@ func (a *adminAPI) explain(w http.ResponseWriter, r *http.Request) {
 // reasons explains why the request described by q would be allowed or denied. It uses the current
 // state, after a read barrier unless q asks for eventual consistency. If q names a past log record or
 // time, it rebuilds the key's state at that point from the event log.
-func (a *adminAPI) reasons(r *http.Request, q adminapi.AuthQuery) (adminapi.ExplainResponse, error) {
+func (a *adminAPI) reasons(r *http.Request, q adminapi.Question) (adminapi.ExplainResponse, error) {
 	switch q.Consistency {
 	case "", "default", "strong":
 		if err := a.region.CatchUp(r.Context()); err != nil {
@@ -70,7 +70,7 @@ func (a *adminAPI) reasons(r *http.Request, q adminapi.AuthQuery) (adminapi.Expl
 		if err != nil || name.Form.IsAlias() {
 			return out, errors.New("explaining a past state requires a key ID or key ARN")
 		}
-		past, err := a.history.replayUntil(r.Context(), name.ID, adminapi.Point{Seq: q.Seq, AtMillis: q.AtMillis})
+		past, err := a.history.replayUntil(r.Context(), name.ID, adminapi.KeyQuery{Seq: q.Seq, AtMillis: q.AtMillis})
 		if err != nil {
 			return out, err
 		}
@@ -94,7 +94,7 @@ func (a *adminAPI) reasons(r *http.Request, q adminapi.AuthQuery) (adminapi.Expl
 		out.Conditions = a.identities.Directory().Conditions()
 		out.Attachments = a.identities.Directory().Attachments(a.config.place().Partition)
 		for ref := range keys.Families() {
-			s, at := &adminapi.KeyState{KeyID: ref.KeyID}, adminapi.Point{Account: ref.Account, Grants: true}
+			s, at := &adminapi.KeyState{KeyID: ref.KeyID}, adminapi.KeyQuery{Account: ref.Account, Grants: true}
 			err = errors.Join(err, fillKeyState(s, state, a.config.place(), at, keyengine.MaxGrantsPerKey))
 			out.Keys = append(out.Keys, s)
 		}

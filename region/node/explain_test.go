@@ -44,7 +44,7 @@ func TestExplainAnyPrincipal(t *testing.T) {
 			if strings.Contains(q.principal, "444455556666") { // cross-account access requires the key ARN
 				name = "arn:aws:kms:us-east-1:111122223333:key/" + name
 			}
-			got, err := must(c.Connect(east))(t).Explain(t.Context(), adminapi.AuthQuery{Principal: q.principal, Action: "kms:Decrypt", Key: name, Context: q.context})
+			got, err := must(c.Connect(eastNode))(t).Explain(t.Context(), adminapi.Question{Principal: q.principal, Action: "kms:Decrypt", Key: name, Context: q.context})
 			if err != nil {
 				t.Fatalf("%s %v: Explain: %v", q.principal, q.context, err)
 			}
@@ -84,11 +84,11 @@ func TestExplainCandidatePolicy(t *testing.T) {
 			},
 			{policy: "no policy", reason: "invalid-policy", message: "MalformedPolicyDocumentException", wrong: "line 1"},
 		} {
-			q := adminapi.AuthQuery{Policy: p.policy, Principal: p.principal}
+			q := adminapi.Question{Policy: p.policy, Principal: p.principal}
 			if p.principal != "" {
 				q.Action, q.Key = "kms:Encrypt", key
 			}
-			got, err := must(c.Connect(east))(t).Explain(t.Context(), q)
+			got, err := must(c.Connect(eastNode))(t).Explain(t.Context(), q)
 			if err != nil {
 				t.Fatalf("policy %s: Explain: %v", p.policy, err)
 			}
@@ -113,21 +113,21 @@ func TestExplainConditionKeys(t *testing.T) {
 			{"Effect":"Allow","Principal":"*","Action":"kms:Decrypt","Resource":"*","Condition":{"StringEquals":{"aws:CalledViaLast":"s3.amazonaws.com"}}},`, 1)
 		key := *create(c, kms.CreateKeyInput{Policy: &text}).KeyId
 		const note = "unsupported condition keys, which Meridian treats as absent: aws:SourceVpce"
-		asAlice := func(action string, context map[string]string) adminapi.AuthQuery {
-			return adminapi.AuthQuery{Principal: aliceARN, Action: action, Key: key, Context: context}
+		asAlice := func(action string, context map[string]string) adminapi.Question {
+			return adminapi.Question{Principal: aliceARN, Action: action, Key: key, Context: context}
 		}
 		for _, want := range []struct {
-			question adminapi.AuthQuery
+			question adminapi.Question
 			allowed  bool
 			note     string
 		}{
-			{adminapi.AuthQuery{Policy: text}, true, note},
+			{adminapi.Question{Policy: text}, true, note},
 			{asAlice("kms:Encrypt", nil), false, note},
 			{asAlice("kms:Encrypt", map[string]string{"aws:SourceVpce": "vpce-1"}), true, ""},
 			{asAlice("kms:Decrypt", nil), false, ""},
 			{asAlice("kms:Decrypt", map[string]string{"kms:ViaService": "s3.us-east-1.amazonaws.com"}), true, ""},
 		} {
-			got := must(must(c.Connect(east))(t).Explain(t.Context(), want.question))(t)
+			got := must(must(c.Connect(eastNode))(t).Explain(t.Context(), want.question))(t)
 			if got.Allowed != want.allowed || got.Note != want.note {
 				t.Errorf("got %+v, want %+v", got.Explanation, want)
 			}

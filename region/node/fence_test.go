@@ -22,7 +22,7 @@ func TestSplitBrainMerges(t *testing.T) {
 		c := nodetest.New(t, 1, "us-east-1", "eu-west-1")
 		c.Ready()
 		ctx, id := t.Context(), replicated(c, kms.CreateKeyInput{})
-		first := encryptOn(c, east, id)
+		first := encryptOn(c, eastNode, id)
 		rotate := func(name string) { // must not wait for the fenced Region
 			t.Helper()
 			before := *describeKey(c, name, id).CurrentKeyMaterialId
@@ -33,8 +33,8 @@ func TestSplitBrainMerges(t *testing.T) {
 			}
 		}
 
-		c.Stop(west)
-		fenced, err := must(c.Connect(east))(t).FenceLost(ctx, adminapi.Fence{Lost: "eu-west-1"})
+		c.Stop(westNode)
+		fenced, err := must(c.Connect(eastNode))(t).FenceLost(ctx, adminapi.Fence{Lost: "eu-west-1"})
 		if err != nil {
 			t.Fatalf("FenceLost: %v", err)
 		}
@@ -47,20 +47,20 @@ func TestSplitBrainMerges(t *testing.T) {
 		if fenced.Keys[0].Before == fenced.Keys[0].After {
 			t.Fatalf("the fence left the key record at version %s, want a new version", fenced.Keys[0].After)
 		}
-		if again, err := must(c.Connect(east))(t).FenceLost(ctx, adminapi.Fence{Lost: "eu-west-1"}); err != nil || len(again.Keys) != 0 {
+		if again, err := must(c.Connect(eastNode))(t).FenceLost(ctx, adminapi.Fence{Lost: "eu-west-1"}); err != nil || len(again.Keys) != 0 {
 			t.Fatalf("fenced again %+v, %v", again, err)
 		}
-		rotate(east)
-		fromEast := encryptOn(c, east, id)
-		c.Stop(east)
+		rotate(eastNode)
+		fromEast := encryptOn(c, eastNode, id)
+		c.Stop(eastNode)
 
-		c.Start(west)
+		c.Start(westNode)
 		c.Ready()
-		lost, err := must(c.Connect(west))(t).FenceLost(ctx, adminapi.Fence{Lost: "us-east-1"})
+		lost, err := must(c.Connect(westNode))(t).FenceLost(ctx, adminapi.Fence{Lost: "us-east-1"})
 		if err != nil || len(lost.Keys) != 0 || len(lost.Orphans) != 1 {
 			t.Fatalf("headless %+v, %v", lost, err)
 		}
-		promoted, err := must(c.Connect(west))(t).ForcePromote(ctx, "000000000000", *id)
+		promoted, err := must(c.Connect(westNode))(t).ForcePromote(ctx, "000000000000", *id)
 		if err != nil {
 			t.Fatalf("ForcePromote: %v", err)
 		}
@@ -73,16 +73,16 @@ func TestSplitBrainMerges(t *testing.T) {
 		if len(promoted.Dropped) != 0 {
 			t.Fatalf("Dropped = %+v, want none", promoted.Dropped)
 		}
-		rotate(west)
-		fromWest := encryptOn(c, west, id)
-		if decrypts(c, west, id, fromEast) {
+		rotate(westNode)
+		fromWest := encryptOn(c, westNode, id)
+		if decrypts(c, westNode, id, fromEast) {
 			t.Fatal("eu-west-1 decrypted without the key material")
 		}
 
-		c.Start(east)
+		c.Start(eastNode)
 		c.Ready()
 		time.Sleep(time.Minute)
-		for name, events := range map[string][]string{west: {"PrimaryForced", "MaterialSalvaged"}, east: {"MemberFenced", "Returned"}} {
+		for name, events := range map[string][]string{westNode: {"PrimaryForced", "MaterialSalvaged"}, eastNode: {"MemberFenced", "Returned"}} {
 			if regions := regionsOf(c, name, id); !slices.Equal(regions, []string{"eu-west-1", "us-east-1"}) {
 				t.Errorf("%s lists Regions %v", name, regions)
 			}
@@ -138,29 +138,29 @@ func TestInvalidFenceAndPromote(t *testing.T) {
 		c.Ready()
 		ctx, id := t.Context(), replicated(c, kms.CreateKeyInput{})
 		for _, lost := range []string{"us-east-1", "nowhere", ""} {
-			if f, err := must(c.Connect(east))(t).FenceLost(ctx, adminapi.Fence{Lost: lost}); err != nil || f.Err == nil {
+			if f, err := must(c.Connect(eastNode))(t).FenceLost(ctx, adminapi.Fence{Lost: lost}); err != nil || f.Err == nil {
 				t.Errorf("fence %q: %+v, %v", lost, f, err)
 			}
 		}
 		for _, query := range []struct{ node, account, key string }{
-			{east, "000000000000", *id}, // already the primary
-			{west, "000000000000", "mrk-00000000000000000000000000000009"},
-			{west, "111111111111", *id},
-			{west, "", ""},
+			{eastNode, "000000000000", *id}, // already the primary
+			{westNode, "000000000000", "mrk-00000000000000000000000000000009"},
+			{westNode, "111111111111", *id},
+			{westNode, "", ""},
 		} {
 			if p, err := must(c.Connect(query.node))(t).ForcePromote(ctx, query.account, query.key); err != nil || p.Err == nil {
 				t.Errorf("promote %+v: %+v, %v", query, p, err)
 			}
 		}
-		if regions := regionsOf(c, west, id); !slices.Equal(regions, []string{"us-east-1", "eu-west-1"}) {
+		if regions := regionsOf(c, westNode, id); !slices.Equal(regions, []string{"us-east-1", "eu-west-1"}) {
 			t.Errorf("eu-west-1 lists Regions %v", regions)
 		}
-		if err := movePrimaryToWest(t, c.Client(west), id); err == nil || strings.Contains(err.Error(), "force-promote") {
+		if err := movePrimaryToWest(t, c.Client(westNode), id); err == nil || strings.Contains(err.Error(), "force-promote") {
 			t.Errorf("UpdatePrimaryRegion on a replica with a reachable primary: %v", err)
 		}
-		c.Stop(east)
+		c.Stop(eastNode)
 		time.Sleep(time.Minute)
-		if err := movePrimaryToWest(t, c.Client(west), id); err == nil || !strings.Contains(err.Error(), "`meridian force-promote "+*id+" --region eu-west-1 --accept-data-loss`") {
+		if err := movePrimaryToWest(t, c.Client(westNode), id); err == nil || !strings.Contains(err.Error(), "`meridian force-promote "+*id+" --region eu-west-1 --accept-data-loss`") {
 			t.Errorf("UpdatePrimaryRegion on a replica with a lost primary: %v", err)
 		}
 	})

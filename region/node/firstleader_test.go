@@ -33,7 +33,7 @@ func TestNewRegionElectsAtOnce(t *testing.T) {
 			}
 
 			c.Eventually("a node leads", func() bool { return c.Leader("us-east-1") != "" })
-			if took := time.Since(began); took >= raftlog.DefaultElection {
+			if took := time.Since(began); took >= raftlog.DefaultElectionTimeout {
 				t.Errorf("the election took %v, want less than its timeout", took)
 			}
 		})
@@ -74,7 +74,7 @@ func TestRestartedRegionElectsAtOnce(t *testing.T) {
 			began := time.Now()
 			startTogether(c, names)
 			c.Eventually("a node leads", func() bool { return c.Leader("us-east-1") != "" })
-			if took := time.Since(began); took >= raftlog.DefaultElection {
+			if took := time.Since(began); took >= raftlog.DefaultElectionTimeout {
 				t.Errorf("with %s behind, the election took %v, want less than its timeout", behind, took)
 			}
 			c.Ready()
@@ -98,7 +98,7 @@ func TestFirstElectionKeepsLiveLeader(t *testing.T) {
 						}
 					}
 					wantLeaderKept(t, c, restarted, 0)
-					wantLeaderKept(t, c, restarted, raftlog.DefaultElection/2)
+					wantLeaderKept(t, c, restarted, raftlog.DefaultElectionTimeout/2)
 				}
 				c.Stop(leader)
 				startTogether(c, []string{leader})
@@ -117,7 +117,7 @@ func wantLeaderKept(t *testing.T, c *nodetest.Cluster, restarted []string, downt
 	}
 	time.Sleep(downtime)
 	startTogether(c, restarted)
-	time.Sleep(2 * raftlog.DefaultElection)
+	time.Sleep(2 * raftlog.DefaultElectionTimeout)
 	if got := leader.Status().Term; got != want {
 		t.Fatalf("the start of %v after %v has raised the term from %d to %d", restarted, downtime, want, got)
 	}

@@ -27,7 +27,7 @@ import (
 )
 
 // The first node of each of the two Regions that most tests use.
-const east, west = "us-east-1/1", "eu-west-1/1"
+const eastNode, westNode = "us-east-1/1", "eu-west-1/1"
 
 // identityFile is the identity file for tests. The role "envoy" has full KMS access in us-east-1.
 // Its access in eu-west-1 depends on the session's tags, source identity and session policies.

@@ -83,7 +83,7 @@ func (h *logHistory) recordsOfKey(
 }
 
 // seqAt returns the last record at a point. For a time whose record is archived, it returns the last archived one.
-func (h *logHistory) seqAt(at adminapi.Point) uint64 {
+func (h *logHistory) seqAt(at adminapi.KeyQuery) uint64 {
 	meta := h.store.Meta()
 	last := cmp.Or(at.Seq, meta.Seq)
 	if at.AtMillis == 0 || last <= meta.Archived.Seq {

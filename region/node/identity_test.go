@@ -73,9 +73,9 @@ func TestAccessKeys(t *testing.T) {
 			{"an invalid token", "AKIAALICE00000000001", "alice-secret-for-tests", "dG9rZW4=", "UnrecognizedClientException", "InvalidClientTokenId"},
 			{"the access key of development, which the file turns off", "test", "test", "", "UnrecognizedClientException", "InvalidClientTokenId"},
 		} {
-			c.wantCodes(tt.name, east, static(tt.id, tt.secret, tt.token), tt.kms, tt.sts)
+			c.wantCodes(tt.name, eastNode, static(tt.id, tt.secret, tt.token), tt.kms, tt.sts)
 		}
-		signed := must(sts.NewPresignClient(sts.NewFromConfig(c.Config(east, staffAlice))).PresignGetCallerIdentity(t.Context(), nil))(t)
+		signed := must(sts.NewPresignClient(sts.NewFromConfig(c.Config(eastNode, staffAlice))).PresignGetCallerIdentity(t.Context(), nil))(t)
 		for url, want := range map[string]string{ // presigned URL to expected response text
 			signed.URL: "<Arn>arn:aws:iam::111122223333:user/staff/alice</Arn>",
 			strings.Replace(signed.URL, "GetCallerIdentity", "GetSessionToken", 1): "<Code>SignatureDoesNotMatch</Code>",
@@ -93,10 +93,10 @@ func TestSessions(t *testing.T) {
 	sizetest.Slow(t)
 	synctest.Test(t, func(t *testing.T) {
 		c := newIdentityCluster(t)
-		role := stscreds.NewAssumeRoleProvider(sts.NewFromConfig(c.Config(east, staffAlice)), auditor, func(o *stscreds.AssumeRoleOptions) { o.RoleSessionName = "night-shift" })
+		role := stscreds.NewAssumeRoleProvider(sts.NewFromConfig(c.Config(eastNode, staffAlice)), auditor, func(o *stscreds.AssumeRoleOptions) { o.RoleSessionName = "night-shift" })
 		got := must(role.Retrieve(t.Context()))(t)
 		session := static(got.AccessKeyID, got.SecretAccessKey, got.SessionToken)
-		for _, name := range []string{east, west} {
+		for _, name := range []string{eastNode, westNode} {
 			c.wantARN(name, session, "arn:aws:sts::111122223333:assumed-role/auditor/night-shift")
 			c.wantCodes("a session", name, session, "", "")
 		}
@@ -111,19 +111,19 @@ func TestSessions(t *testing.T) {
 			"with a lasting access key":    static("AKIAALICE00000000001", "alice-secret-for-tests", got.SessionToken),
 			"with a token of great length": static(got.AccessKeyID, got.SecretAccessKey, strings.Repeat("QUFB", 8000)),
 		} {
-			c.wantCodes(name, west, p, "UnrecognizedClientException", "InvalidClientTokenId")
+			c.wantCodes(name, westNode, p, "UnrecognizedClientException", "InvalidClientTokenId")
 		}
-		c.wantCodes("with another secret", west, static(got.AccessKeyID, "secret", got.SessionToken), "InvalidSignatureException", "SignatureDoesNotMatch")
+		c.wantCodes("with another secret", westNode, static(got.AccessKeyID, "secret", got.SessionToken), "InvalidSignatureException", "SignatureDoesNotMatch")
 
-		own := must(sts.NewFromConfig(c.Config(east, staffAlice)).GetSessionToken(t.Context(), &sts.GetSessionTokenInput{DurationSeconds: new(int32(900))}))(t).Credentials
+		own := must(sts.NewFromConfig(c.Config(eastNode, staffAlice)).GetSessionToken(t.Context(), &sts.GetSessionTokenInput{DurationSeconds: new(int32(900))}))(t).Credentials
 		mine := static(*own.AccessKeyId, *own.SecretAccessKey, *own.SessionToken)
-		c.wantARN(west, mine, "arn:aws:iam::111122223333:user/staff/alice")
-		_, err := sts.NewFromConfig(c.Config(east, mine)).GetSessionToken(t.Context(), nil)
+		c.wantARN(westNode, mine, "arn:aws:iam::111122223333:user/staff/alice")
+		_, err := sts.NewFromConfig(c.Config(eastNode, mine)).GetSessionToken(t.Context(), nil)
 		wantCode(t, "a session asks for another", err, "AccessDenied")
 
 		time.Sleep(15 * time.Minute)
 		for _, expired := range []aws.CredentialsProvider{session, mine} {
-			c.wantCodes("a quarter of an hour later", east, expired, "ExpiredTokenException", "ExpiredToken")
+			c.wantCodes("a quarter of an hour later", eastNode, expired, "ExpiredTokenException", "ExpiredToken")
 		}
 	})
 }
@@ -136,13 +136,13 @@ func TestRecreatedRoleLosesAccess(t *testing.T) {
 		policy := new(`{"Version":"2012-10-17","Statement":[
 			{"Effect":"Allow","Principal":{"AWS":"arn:aws:iam::111122223333:user/staff/alice"},"Action":"kms:*","Resource":"*"},
 			{"Effect":"Allow","Principal":{"AWS":"` + auditor + `"},"Action":"kms:DescribeKey","Resource":"*"}]}`)
-		alice := clientAs(c.Cluster, staffAlice, east)
+		alice := clientAs(c.Cluster, staffAlice, eastNode)
 		key := must(alice.CreateKey(t.Context(), &kms.CreateKeyInput{MultiRegion: new(true), Policy: policy}))(t).KeyMetadata.KeyId
 		must(alice.ReplicateKey(t.Context(), &kms.ReplicateKeyInput{KeyId: key, ReplicaRegion: new("eu-west-1"), Policy: policy}))(t)
 		time.Sleep(10 * time.Second)
 		check := func(what, shown, code string) {
-			session := stscreds.NewAssumeRoleProvider(sts.NewFromConfig(c.Config(east, staffAlice)), auditor)
-			for _, name := range []string{east, west} {
+			session := stscreds.NewAssumeRoleProvider(sts.NewFromConfig(c.Config(eastNode, staffAlice)), auditor)
+			for _, name := range []string{eastNode, westNode} {
 				_, err := clientAs(c.Cluster, session, name).DescribeKey(t.Context(), &kms.DescribeKeyInput{KeyId: key})
 				wantCode(t, what, err, code)
 				if text := must(clientAs(c.Cluster, staffAlice, name).GetKeyPolicy(t.Context(), &kms.GetKeyPolicyInput{KeyId: key}))(t).Policy; !strings.Contains(*text, `"AWS" : "`+shown) {
@@ -173,7 +173,7 @@ func TestAssumeRoleErrors(t *testing.T) {
 			{"with the external id", staffAlice, sts.AssumeRoleInput{RoleArn: new(partner), ExternalId: new("handshake")}, ""},
 		} {
 			tt.in.RoleSessionName = new("s1")
-			_, err := sts.NewFromConfig(c.Config(east, tt.caller)).AssumeRole(t.Context(), &tt.in)
+			_, err := sts.NewFromConfig(c.Config(eastNode, tt.caller)).AssumeRole(t.Context(), &tt.in)
 			wantCode(t, tt.what, err, tt.code)
 		}
 	})
@@ -184,21 +184,21 @@ func TestAssumeRoleErrors(t *testing.T) {
 func TestInvalidIdentityFileIsIgnored(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newIdentityCluster(t)
-		before := c.Nodes[east].Status().Identity.Digest
+		before := c.Nodes[eastNode].Status().Identity.Digest
 		c.write("acounts: []\n")
 		for _, when := range []string{"while it runs", "when it starts"} {
-			if s := c.Nodes[east].Status().Identity; !strings.Contains(s.Error, "did you mean accounts?") || s.Digest != before {
+			if s := c.Nodes[eastNode].Status().Identity; !strings.Contains(s.Error, "did you mean accounts?") || s.Digest != before {
 				t.Errorf("identity status with an invalid file %s: %+v", when, s)
 			}
-			c.wantCodes("a user "+when, east, staffAlice, "", "")
-			c.Kill(east)
-			c.Start(east)
+			c.wantCodes("a user "+when, eastNode, staffAlice, "", "")
+			c.Kill(eastNode)
+			c.Start(eastNode)
 			c.Ready()
 		}
 		c.write(strings.Replace(c.example, "AKIAALICE00000000001", "AKIAALICE00000000003", 1))
-		if s := c.Nodes[east].Status().Identity; s.Error != "" || s.Digest == before {
+		if s := c.Nodes[eastNode].Status().Identity; s.Error != "" || s.Digest == before {
 			t.Errorf("identity status with a valid file: %+v", s)
 		}
-		c.wantCodes("a user whose access key is gone", east, staffAlice, "UnrecognizedClientException", "InvalidClientTokenId")
+		c.wantCodes("a user whose access key is gone", eastNode, staffAlice, "UnrecognizedClientException", "InvalidClientTokenId")
 	})
 }

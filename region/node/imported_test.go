@@ -44,7 +44,7 @@ func TestImportedMaterialInTwoRegions(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := nodetest.New(t, 1, "us-east-1", "eu-west-1")
 		c.Ready()
-		ctx, local, remote := t.Context(), c.Client(east), c.Client(west)
+		ctx, local, remote := t.Context(), c.Client(eastNode), c.Client(westNode)
 		id := create(c, kms.CreateKeyInput{MultiRegion: new(true), Origin: types.OriginTypeExternal}).KeyId
 		// checkState waits for replication, then checks the states of the key and its materials on
 		// one node.
@@ -65,22 +65,22 @@ func TestImportedMaterialInTwoRegions(t *testing.T) {
 
 		ok(t, importMaterial(t, local, kms.ImportKeyMaterialInput{KeyId: id}, one))
 		ok(t, replicateToWest(t, local, id))
-		checkState("the replica waits for its import", west, types.KeyStatePendingImport, current)
+		checkState("the replica waits for its import", westNode, types.KeyStatePendingImport, current)
 		wantCode(t, "other bytes at the replica", importMaterial(t, remote, kms.ImportKeyMaterialInput{KeyId: id}, two), "IncorrectKeyMaterialException")
 		ok(t, importMaterial(t, remote, kms.ImportKeyMaterialInput{KeyId: id, ValidTo: new(time.Now().Add(48 * time.Hour))}, one))
 		sealed := must(local.Encrypt(ctx, &kms.EncryptInput{KeyId: id, Plaintext: []byte("hello")}))(t).CiphertextBlob
 		must(remote.Decrypt(ctx, &kms.DecryptInput{CiphertextBlob: sealed}))(t)
 
 		ok(t, importMaterial(t, local, kms.ImportKeyMaterialInput{KeyId: id, ImportType: types.ImportTypeNewKeyMaterial}, two))
-		checkState("the material waits for the replica", east, types.KeyStateEnabled, current, types.KeyMaterialStatePendingMultiRegionImportAndRotation)
+		checkState("the material waits for the replica", eastNode, types.KeyStateEnabled, current, types.KeyMaterialStatePendingMultiRegionImportAndRotation)
 		ok(t, importMaterial(t, remote, kms.ImportKeyMaterialInput{KeyId: id}, two))
-		checkState("the material waits for its rotation", east, types.KeyStateEnabled, current, types.KeyMaterialStatePendingRotation)
+		checkState("the material waits for its rotation", eastNode, types.KeyStateEnabled, current, types.KeyMaterialStatePendingRotation)
 		must(local.RotateKeyOnDemand(ctx, &kms.RotateKeyOnDemandInput{KeyId: id}))(t)
-		checkState("the replica knows of the rotation", west, types.KeyStateEnabled, former, current)
+		checkState("the replica knows of the rotation", westNode, types.KeyStateEnabled, former, current)
 
-		advance(c, 3, west)
-		checkState("material expired in eu-west-1", west, types.KeyStatePendingImport, former, current)
-		checkState("us-east-1 is unaffected by the expiry", east, types.KeyStateEnabled, former, current)
+		advance(c, 3, westNode)
+		checkState("material expired in eu-west-1", westNode, types.KeyStatePendingImport, former, current)
+		checkState("us-east-1 is unaffected by the expiry", eastNode, types.KeyStateEnabled, former, current)
 		ok(t, importMaterial(t, remote, kms.ImportKeyMaterialInput{KeyId: id}, one))
 		if decrypted, err := remote.Decrypt(ctx, &kms.DecryptInput{CiphertextBlob: sealed}); err != nil || string(decrypted.Plaintext) != "hello" {
 			t.Errorf("Decrypt after reimport: %+v, %v", decrypted, err)

@@ -23,8 +23,8 @@ func TestHistoricalKeyState(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := nodetest.New(t, 1, "us-east-1", "eu-west-1")
 		c.Ready()
-		ctx, local, remote := t.Context(), c.Client(east), c.Client(west)
-		clients := map[string]*adminapi.Client{east: must(c.Connect(east))(t), west: must(c.Connect(west))(t)}
+		ctx, local, remote := t.Context(), c.Client(eastNode), c.Client(westNode)
+		clients := map[string]*adminapi.Client{eastNode: must(c.Connect(eastNode))(t), westNode: must(c.Connect(westNode))(t)}
 		old := kms.CreateKeyInput{MultiRegion: new(true), Description: new("it is old")}
 		other, id := create(c, old).KeyId, create(c, old).KeyId
 		reported := map[string][]adminapi.KeyState{}
@@ -52,13 +52,13 @@ func TestHistoricalKeyState(t *testing.T) {
 		} {
 			step()
 			for name, client := range clients {
-				reported[name] = append(reported[name], must(client.Key(ctx, *id, adminapi.Point{}))(t))
+				reported[name] = append(reported[name], must(client.Key(ctx, *id, adminapi.KeyQuery{}))(t))
 			}
 			time.Sleep(2 * time.Second)
 		}
 		for name, then := range reported {
 			for _, want := range then {
-				got := must(clients[name].Key(ctx, *id, adminapi.Point{Seq: want.Seq}))(t)
+				got := must(clients[name].Key(ctx, *id, adminapi.KeyQuery{Seq: want.Seq}))(t)
 				checkMatchesListing(t, clients[name], *id, want.Time)
 				want.Head, got.Head = 0, 0
 				if !reflect.DeepEqual(got, want) {
@@ -66,7 +66,7 @@ func TestHistoricalKeyState(t *testing.T) {
 				}
 			}
 		}
-		shown := reported[east][1] // after UpdateAlias
+		shown := reported[eastNode][1] // after UpdateAlias
 		if !shown.Known {
 			t.Fatal("the key is unknown after UpdateAlias")
 		}
@@ -76,10 +76,10 @@ func TestHistoricalKeyState(t *testing.T) {
 		if shown.Own.Description != "it is old" {
 			t.Errorf("description after UpdateAlias = %q, want %q", shown.Own.Description, "it is old")
 		}
-		if first := reported[west][0]; first.Known {
+		if first := reported[westNode][0]; first.Known {
 			t.Errorf("before it was replicated: %+v", first)
 		}
-		if _, err := clients[east].Key(ctx, *id, adminapi.Point{Seq: 1 << 40}); err == nil || !strings.Contains(err.Error(), "ends with record") {
+		if _, err := clients[eastNode].Key(ctx, *id, adminapi.KeyQuery{Seq: 1 << 40}); err == nil || !strings.Contains(err.Error(), "ends with record") {
 			t.Errorf("a record that is not there yet: %v", err)
 		}
 	})
@@ -95,8 +95,8 @@ func TestKeyRange(t *testing.T) {
 			ids = append(ids, *create(c, kms.CreateKeyInput{}).KeyId)
 		}
 		slices.Sort(ids)
-		node := must(c.Connect(east))(t)
-		account := must(node.Key(t.Context(), ids[0], adminapi.Point{}))(t).Shared.Account
+		node := must(c.Connect(eastNode))(t)
+		account := must(node.Key(t.Context(), ids[0], adminapi.KeyQuery{}))(t).Shared.Account
 
 		for _, tt := range []struct {
 			keys storedkey.Range
@@ -127,7 +127,7 @@ func TestKeyRange(t *testing.T) {
 func checkMatchesListing(t *testing.T, node *adminapi.Client, id, at string) {
 	t.Helper()
 	when := must(time.Parse(time.RFC3339, at))(t).UnixMilli()
-	one := must(node.Key(t.Context(), id, adminapi.Point{AtMillis: when}))(t)
+	one := must(node.Key(t.Context(), id, adminapi.KeyQuery{AtMillis: when}))(t)
 	all := adminapi.KeyState{Seq: one.Seq, Own: &adminapi.OwnState{}}
 	for line, err := range node.EveryKey(t.Context(), when) {
 		ok(t, err)
@@ -149,14 +149,14 @@ func TestFilteredKeys(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := nodetest.New(t, 1, "us-east-1")
 		c.Ready()
-		node := must(c.Connect(east))(t)
+		node := must(c.Connect(eastNode))(t)
 		var ids []string
 		for range 5 {
 			ids = append(ids, *create(c, kms.CreateKeyInput{}).KeyId)
 		}
 		slices.Sort(ids)
 		deletion := &kms.ScheduleKeyDeletionInput{KeyId: &ids[0], PendingWindowInDays: new(int32(7))}
-		must(c.Client(east).ScheduleKeyDeletion(t.Context(), deletion))(t)
+		must(c.Client(eastNode).ScheduleKeyDeletion(t.Context(), deletion))(t)
 		must(node.AdvanceClock(t.Context(), 8*dayMillis))(t)
 		time.Sleep(time.Minute)
 

@@ -64,11 +64,11 @@ func TestReconnectAfterPowerLoss(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := nodetest.NewCrashable(t, func(*node.Config) {}, 1, "us-east-1", "eu-west-1")
 		c.Ready()
-		c.CutPower(west, 100, rand.New(rand.NewPCG(1, 1)))
-		c.Stop(east) // drop its open connections
-		c.Start(east)
+		c.CutPower(westNode, 100, rand.New(rand.NewPCG(1, 1)))
+		c.Stop(eastNode) // drop its open connections
+		c.Start(eastNode)
 		time.Sleep(20 * time.Second)
-		c.Start(west)
+		c.Start(westNode)
 		c.Ready()
 		back := time.Now()
 		replicated(c, kms.CreateKeyInput{})

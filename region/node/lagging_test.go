@@ -36,7 +36,7 @@ func withLaggingNode(t *testing.T) (*nodetest.Cluster, *string) {
 
 // startLag blocks connections from the other nodes to laggingNode, so that its log falls behind.
 func startLag(c *nodetest.Cluster) {
-	c.Faults(fault.Rule{Kind: fault.Partition, A: east, B: laggingNode, OneWay: true}, fault.Rule{Kind: fault.Partition, A: "us-east-1/2", B: laggingNode, OneWay: true})
+	c.Faults(fault.Rule{Kind: fault.Partition, A: eastNode, B: laggingNode, OneWay: true}, fault.Rule{Kind: fault.Partition, A: "us-east-1/2", B: laggingNode, OneWay: true})
 }
 
 // endLag heals the partition and waits until laggingNode has caught up.
@@ -61,7 +61,7 @@ func TestGrantOnLaggingNode(t *testing.T) {
 			return err
 		}
 		revoke := func(grant *kms.CreateGrantOutput) {
-			must(c.Client(east).RevokeGrant(t.Context(), &kms.RevokeGrantInput{KeyId: key, GrantId: grant.GrantId}))(t)
+			must(c.Client(eastNode).RevokeGrant(t.Context(), &kms.RevokeGrantInput{KeyId: key, GrantId: grant.GrantId}))(t)
 		}
 		const unconfirmed = "KMSInternalException" // returned by a node too stale to authorize the request
 
@@ -100,7 +100,7 @@ func TestExplainOnLaggingNode(t *testing.T) {
 		c, key := withLaggingNode(t)
 		client := must(c.Connect(laggingNode))(t)
 		query := func(consistency string) (adminapi.ExplainResponse, error) {
-			return client.Explain(t.Context(), adminapi.AuthQuery{
+			return client.Explain(t.Context(), adminapi.Question{
 				Principal: "arn:aws:iam::111122223333:user/alice", Action: "kms:Encrypt", Key: *key, Consistency: consistency,
 			})
 		}
@@ -135,7 +135,7 @@ func TestExplainAssumesSecureTransport(t *testing.T) {
 		key := create(c, kms.CreateKeyInput{Policy: new(`{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Principal":{"AWS":"arn:aws:iam::000000000000:root"},
 			"Action":"kms:*","Resource":"*","Condition":{"Bool":{"aws:SecureTransport":"true"}}}]}`)})
 		for _, reqContext := range []map[string]string{nil, {"aws:SecureTransport": "false"}} {
-			r, err := must(c.Connect(east))(t).Explain(t.Context(), adminapi.AuthQuery{
+			r, err := must(c.Connect(eastNode))(t).Explain(t.Context(), adminapi.Question{
 				Principal: "arn:aws:iam::000000000000:root", Action: "kms:Encrypt", Key: *key.KeyId, Context: reqContext,
 			})
 			if err != nil || r.Allowed != (reqContext == nil) {

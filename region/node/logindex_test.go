@@ -45,13 +45,13 @@ func TestKeyHistorySkipsOtherKeys(t *testing.T) {
 		id := *create(c, kms.CreateKeyInput{}).KeyId
 		create(c, kms.CreateKeyInput{})
 		costs := func() map[string]uint64 {
-			admin := must(c.Connect(east))(t)
-			head := must(admin.Key(t.Context(), id, adminapi.Point{}))(t).Head
+			admin := must(c.Connect(eastNode))(t)
+			head := must(admin.Key(t.Context(), id, adminapi.KeyQuery{}))(t).Head
 			later := time.Now().Add(time.Hour).UnixMilli()
 			cost := map[string]uint64{}
 			synctest.Wait()
 			cost["events"] = allocations(func() { listEvents(t, admin, adminapi.EventQuery{Key: id, Lives: true}) })
-			for name, at := range map[string]adminapi.Point{"state at a record": {Seq: head}, "state at a time": {AtMillis: later}} {
+			for name, at := range map[string]adminapi.KeyQuery{"state at a record": {Seq: head}, "state at a time": {AtMillis: later}} {
 				cost[name] = allocations(func() { must(admin.Key(t.Context(), id, at))(t) })
 			}
 			return cost
@@ -71,8 +71,8 @@ func TestKeyHistorySkipsOtherKeys(t *testing.T) {
 		}
 		check("at first")
 
-		c.Stop(east)
-		c.Start(east)
+		c.Stop(eastNode)
+		c.Start(eastNode)
 		c.Ready()
 		costs() // rebuilds the index
 		check("after a restart")
@@ -96,8 +96,8 @@ func TestKeyHistoryIsComplete(t *testing.T) {
 			for range 5 {
 				for _, id := range ids {
 					create(c, kms.CreateKeyInput{})
-					must(c.Client(east).DisableKey(t.Context(), &kms.DisableKeyInput{KeyId: id}))(t)
-					must(c.Client(east).EnableKey(t.Context(), &kms.EnableKeyInput{KeyId: id}))(t)
+					must(c.Client(eastNode).DisableKey(t.Context(), &kms.DisableKeyInput{KeyId: id}))(t)
+					must(c.Client(eastNode).EnableKey(t.Context(), &kms.EnableKeyInput{KeyId: id}))(t)
 				}
 			}
 			time.Sleep(time.Second)
@@ -139,7 +139,7 @@ func TestKeyHistoryIsComplete(t *testing.T) {
 		c.Start(names[2])
 		c.Ready()
 		write()
-		if c.Nodes[east].Status().Archived == 0 {
+		if c.Nodes[eastNode].Status().Archived == 0 {
 			t.Fatal("no record was archived")
 		}
 		check("after archiving")

@@ -42,7 +42,7 @@ func TestManInTheMiddle(t *testing.T) {
 		c.Ready()
 		c.AwaitFeatureLevel()
 		withRetries := func(o *kms.Options) { o.RetryMaxAttempts = 20 }
-		client := c.Client(east)
+		client := c.Client(eastNode)
 		var ids []*string
 		for range 10 {
 			id := must(client.CreateKey(t.Context(), &kms.CreateKeyInput{MultiRegion: new(true)}, withRetries))(t).KeyMetadata.KeyId

@@ -25,7 +25,7 @@ func TestEveryNodeServesRequests(t *testing.T) {
 		c := nodetest.New(t, 3, "us-east-1")
 		c.Ready()
 		ctx, id, about := t.Context(), create(c, kms.CreateKeyInput{Description: new("orders")}).KeyId, map[string]string{"app": "orders"}
-		sealed := must(c.Client(east).Encrypt(ctx, &kms.EncryptInput{KeyId: id, Plaintext: []byte("hello"), EncryptionContext: about}))(t).CiphertextBlob
+		sealed := must(c.Client(eastNode).Encrypt(ctx, &kms.EncryptInput{KeyId: id, Plaintext: []byte("hello"), EncryptionContext: about}))(t).CiphertextBlob
 		for _, name := range c.File.Regions[0].Names() {
 			if m := describeKey(c, name, id); m.KeyState != types.KeyStateEnabled || *m.Description != "orders" {
 				t.Errorf("%s: DescribeKey: %+v", name, m)
@@ -90,7 +90,7 @@ func TestFastFailover(t *testing.T) {
 // a one-line error that names the problem.
 func TestDamagedNodeDoesNotStart(t *testing.T) {
 	dir := populatedDir(t)
-	at := dir.Node(east)
+	at := dir.Node(eastNode)
 	raftFile := filepath.Join(at.Raft(), "raft.db")
 	for what, damage := range map[string]struct {
 		path     string
@@ -135,7 +135,7 @@ func TestKeyLifecycleInThreeRegions(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := nodetest.New(t, 1, "us-east-1", "eu-west-1", "ap-southeast-2")
 		c.Ready()
-		ctx, local := t.Context(), c.Client(east)
+		ctx, local := t.Context(), c.Client(eastNode)
 		key := create(c, kms.CreateKeyInput{MultiRegion: new(true)})
 		id := key.KeyId
 		for _, region := range []string{"eu-west-1", "ap-southeast-2"} {
@@ -145,16 +145,16 @@ func TestKeyLifecycleInThreeRegions(t *testing.T) {
 			}
 		}
 		time.Sleep(10 * time.Second)
-		blob := encryptOn(c, east, id)
+		blob := encryptOn(c, eastNode, id)
 		must(local.RotateKeyOnDemand(ctx, &kms.RotateKeyOnDemandInput{KeyId: id}))(t)
 		time.Sleep(10 * time.Second)
 		must(local.UpdatePrimaryRegion(ctx, &kms.UpdatePrimaryRegionInput{KeyId: id, PrimaryRegion: new("eu-west-1")}))(t)
 		time.Sleep(10 * time.Second)
-		current := *describeKey(c, east, id).CurrentKeyMaterialId
+		current := *describeKey(c, eastNode, id).CurrentKeyMaterialId
 		if current == *key.CurrentKeyMaterialId {
 			t.Error("the key was not rotated")
 		}
-		for _, name := range []string{east, west, "ap-southeast-2/1"} {
+		for _, name := range []string{eastNode, westNode, "ap-southeast-2/1"} {
 			m := describeKey(c, name, id)
 			if m.KeyState != types.KeyStateEnabled || *m.CurrentKeyMaterialId != current || *m.MultiRegionConfiguration.PrimaryKey.Region != "eu-west-1" {
 				t.Errorf("%s returned %+v", name, m)

@@ -30,27 +30,27 @@ func TestHealthReadyInfo(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := nodetest.New(t, 2, "us-east-1")
 		c.Ready()
-		if status, got := getProbe(c, east, "ready"); status != http.StatusOK || got["ready"] != true || got["why"] != nil {
+		if status, got := getProbe(c, eastNode, "ready"); status != http.StatusOK || got["ready"] != true || got["why"] != nil {
 			t.Errorf("a node that is ready: %d, %v", status, got)
 		}
-		if _, got := getProbe(c, east, "info"); got["name"] != east || got["region"] != "us-east-1" || len(got["digest"].(string)) != 64 {
+		if _, got := getProbe(c, eastNode, "info"); got["name"] != eastNode || got["region"] != "us-east-1" || len(got["digest"].(string)) != 64 {
 			t.Errorf("info: %v", got)
 		}
-		if err := must(c.Connect(east))(t).CheckServing(t.Context()); err != nil {
+		if err := must(c.Connect(eastNode))(t).CheckServing(t.Context()); err != nil {
 			t.Errorf("a ready node does not serve requests: %v", err)
 		}
 		c.Stop("us-east-1/2")
-		c.Stop(east)
-		c.Start(east) // one node of two cannot elect a leader
-		if status, got := getProbe(c, east, "health"); status != http.StatusOK || got["status"] != "alive" {
+		c.Stop(eastNode)
+		c.Start(eastNode) // one node of two cannot elect a leader
+		if status, got := getProbe(c, eastNode, "health"); status != http.StatusOK || got["status"] != "alive" {
 			t.Errorf("liveness probe: %d, %v", status, got)
 		}
-		status, got := getProbe(c, east, "ready")
+		status, got := getProbe(c, eastNode, "ready")
 		reason, _ := got["why"].(string)
 		if status != http.StatusServiceUnavailable || got["ready"] != false || !strings.Contains(reason, "has not caught up") {
 			t.Errorf("a node without a majority: %d, %v", status, got)
 		}
-		if must(c.Connect(east))(t).CheckServing(t.Context()) == nil {
+		if must(c.Connect(eastNode))(t).CheckServing(t.Context()) == nil {
 			t.Error("a node without a majority serves clients")
 		}
 	})
@@ -62,11 +62,11 @@ func TestProfilesRequireOperator(t *testing.T) {
 		c := nodetest.New(t, 1, "us-east-1")
 		for _, what := range []string{"heap", "goroutine", "mutex"} {
 			var out bytes.Buffer
-			if err := must(c.Connect(east))(t).Profile(t.Context(), what, 1, &out); err != nil || !bytes.HasPrefix(out.Bytes(), []byte{0x1f, 0x8b}) {
+			if err := must(c.Connect(eastNode))(t).Profile(t.Context(), what, 1, &out); err != nil || !bytes.HasPrefix(out.Bytes(), []byte{0x1f, 0x8b}) {
 				t.Errorf("%s: %d bytes, %v; want gzip data", what, out.Len(), err)
 			}
 		}
-		plain := &http.Client{Transport: &http.Transport{DialContext: unauthenticatedDialer(c, east, 'A')}}
+		plain := &http.Client{Transport: &http.Transport{DialContext: unauthenticatedDialer(c, eastNode, 'A')}}
 		if resp, err := plain.Get("http://node/debug/pprof/heap"); err == nil {
 			resp.Body.Close()
 			t.Errorf("without a certificate: %s", resp.Status)

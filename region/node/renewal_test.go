@@ -30,7 +30,7 @@ func TestCertificateRenewalUnderLoad(t *testing.T) {
 		c.Ready()
 		until := time.Now().Add(5 * time.Minute)
 		var callers sync.WaitGroup
-		for _, name := range []string{east, "us-east-1/2"} { // at least one of these forwards its writes
+		for _, name := range []string{eastNode, "us-east-1/2"} { // at least one of these forwards its writes
 			callers.Go(func() {
 				for client := c.Client(name); time.Now().Before(until); time.Sleep(3 * time.Second) {
 					if _, err := client.CreateKey(t.Context(), &kms.CreateKeyInput{}); err != nil {

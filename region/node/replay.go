@@ -29,7 +29,7 @@ type replayState struct {
 }
 
 // replayUntil rebuilds the state at a past point, for the key keyID or, if that is empty, for all keys.
-func (h *logHistory) replayUntil(ctx context.Context, keyID string, until adminapi.Point) (*replayState, error) {
+func (h *logHistory) replayUntil(ctx context.Context, keyID string, until adminapi.KeyQuery) (*replayState, error) {
 	p := &replayState{keyID: keyID, place: h.config.place()}
 	log := h.recordsOfKey(ctx, keyID, replayedEvents, 1, h.seqAt(until))
 	if err := p.replay(ctx, log, until); err != nil {
@@ -39,7 +39,7 @@ func (h *logHistory) replayUntil(ctx context.Context, keyID string, until admina
 }
 
 // replay applies log records, from the first one up to until. It stops early if ctx is canceled.
-func (s *replayState) replay(ctx context.Context, log iter.Seq2[statedb.Stored, error], until adminapi.Point) error {
+func (s *replayState) replay(ctx context.Context, log iter.Seq2[statedb.Stored, error], until adminapi.KeyQuery) error {
 	for stored, err := range log {
 		if err != nil {
 			return fmt.Errorf("replaying a past state requires the complete event log: %w", err)

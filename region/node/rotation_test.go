@@ -19,7 +19,7 @@ func TestRotationEndsBeforeResponse(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := nodetest.New(t, 1, "us-east-1", "eu-west-1")
 		c.Ready()
-		ctx, client, id := t.Context(), c.Client(east), replicated(c, kms.CreateKeyInput{})
+		ctx, client, id := t.Context(), c.Client(eastNode), replicated(c, kms.CreateKeyInput{})
 		for want := 1; want <= 5; want++ {
 			must(client.RotateKeyOnDemand(ctx, &kms.RotateKeyOnDemandInput{KeyId: id}))(t)
 			list := must(client.ListKeyRotations(ctx, &kms.ListKeyRotationsInput{KeyId: id}))(t)
@@ -27,7 +27,7 @@ func TestRotationEndsBeforeResponse(t *testing.T) {
 				t.Fatalf("%d rotations after %d requests", len(list.Rotations), want)
 			}
 		}
-		c.Stop(west)
+		c.Stop(westNode)
 		must(client.RotateKeyOnDemand(ctx, &kms.RotateKeyOnDemandInput{KeyId: id}))(t)
 		status := must(client.GetKeyRotationStatus(ctx, &kms.GetKeyRotationStatusInput{KeyId: id}))(t)
 		if status.OnDemandRotationStartDate == nil {
@@ -42,7 +42,7 @@ func TestAWSLikeDurations(t *testing.T) {
 	sizetest.Slow(t)
 	synctest.Test(t, func(t *testing.T) {
 		c := awsLikeCluster(t)
-		ctx, local, remote := t.Context(), c.Client(east), c.Client(west)
+		ctx, local, remote := t.Context(), c.Client(eastNode), c.Client(westNode)
 
 		// takes polls until done. The limits allow for the polling interval and the scheduler's.
 		takes := func(what string, least, most float64, done func() bool) {
@@ -70,17 +70,17 @@ func TestAWSLikeDurations(t *testing.T) {
 
 		id := create(c, kms.CreateKeyInput{MultiRegion: new(true)}).KeyId
 		ok(t, replicateToWest(t, local, id))
-		takes("Creating", 2, 3, is(west, id, types.KeyStateEnabled))
+		takes("Creating", 2, 3, is(westNode, id, types.KeyStateEnabled))
 		takes("a multi-Region rotation", 460, 460, rotate(id))
 		time.Sleep(2 * time.Second)
 		ok(t, movePrimaryToWest(t, local, id))
-		takes("Updating", 2.7, 5.6, is(east, id, types.KeyStateEnabled))
+		takes("Updating", 2.7, 5.6, is(eastNode, id, types.KeyStateEnabled))
 
 		must(remote.ScheduleKeyDeletion(ctx, &kms.ScheduleKeyDeletionInput{KeyId: id, PendingWindowInDays: new(int32(7))}))(t)
 		must(local.ScheduleKeyDeletion(ctx, &kms.ScheduleKeyDeletionInput{KeyId: id, PendingWindowInDays: new(int32(7))}))(t)
-		advance(c, 7, east)
-		c.Eventually("the primary's waiting period starts", is(west, id, types.KeyStatePendingDeletion))
-		if left := time.Until(*describeKey(c, west, id).DeletionDate).Round(time.Hour); left != 9*24*time.Hour {
+		advance(c, 7, eastNode)
+		c.Eventually("the primary's waiting period starts", is(westNode, id, types.KeyStatePendingDeletion))
+		if left := time.Until(*describeKey(c, westNode, id).DeletionDate).Round(time.Hour); left != 9*24*time.Hour {
 			t.Errorf("the primary is deleted in %v, want 48 hours and 7 days", left)
 		}
 
@@ -88,7 +88,7 @@ func TestAWSLikeDurations(t *testing.T) {
 		one, two := bytes.Repeat([]byte{1}, 32), bytes.Repeat([]byte{2}, 32)
 		ok(t, importMaterial(t, local, kms.ImportKeyMaterialInput{KeyId: id}, one))
 		ok(t, replicateToWest(t, local, id))
-		takes("creating an imported replica", 0, 0.3, is(west, id, types.KeyStatePendingImport))
+		takes("creating an imported replica", 0, 0.3, is(westNode, id, types.KeyStatePendingImport))
 		time.Sleep(2 * time.Second)
 		ok(t, importMaterial(t, local, kms.ImportKeyMaterialInput{KeyId: id, ImportType: types.ImportTypeNewKeyMaterial}, two))
 		time.Sleep(800 * time.Millisecond)

@@ -16,7 +16,7 @@ func TestAdminSeedKeyAndCall(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := nodetest.New(t, 1, "us-east-1")
 		c.Ready()
-		client := must(c.Connect(east))(t)
+		client := must(c.Connect(eastNode))(t)
 		const account, id = "111122223333", "00000000-0000-4000-8000-000000000001"
 		key := adminapi.SeedKey{Account: account, KeyID: id, Request: json.RawMessage(`{"Description":"seeded"}`)}
 		if s, err := client.SeedKey(t.Context(), key); err != nil || !s.Created || s.Err != nil {

@@ -28,7 +28,7 @@ func TestAttackDeletedKeysInOldFiles(t *testing.T) {
 		c := nodetest.New(t, 3, "us-east-1")
 		c.Ready()
 		c.AwaitFeatureLevel()
-		ctx, client := t.Context(), c.Client(east)
+		ctx, client := t.Context(), c.Client(eastNode)
 		blobs := map[string][]byte{}
 		use := func(name string, id *string) {
 			t.Helper()
@@ -91,7 +91,7 @@ func TestAttackDeletedKeysInOldFiles(t *testing.T) {
 				t.Errorf("%s: want decryptable from files, got %q, %v", name, plaintext, err)
 			}
 		}
-		earlier := layout.Dir(filepath.Join(before, "nodes")).Node(east)
+		earlier := layout.Dir(filepath.Join(before, "nodes")).Node(eastNode)
 		ok(t, errors.Join(os.Chmod(earlier.Ring().Root, 0o600), os.Chmod(earlier.Keystore(), 0o600))) // restore the original modes
 		ok(t, thief.AddRing(earlier))
 		for name, blob := range blobs {

@@ -77,7 +77,7 @@ func TestWrongSystemClockIsNotReady(t *testing.T) {
 func TestRegionTimeDoesNotAffectReadiness(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var clocks wallClocks
-		clocks.Store(east, time.Hour)
+		clocks.Store(eastNode, time.Hour)
 		c := nodetest.NewWith(t, clocks.asRegionTime, 3, "us-east-1")
 		c.Ready()
 		admin := must(c.Connect(c.Leader("us-east-1")))(t)
@@ -107,22 +107,22 @@ func TestRestartWithOneNodeDown(t *testing.T) {
 				c.Start(name)
 			}
 			c.Ready()
-			_, err := c.Client(east).CreateKey(t.Context(), nil, noRetry)
+			_, err := c.Client(eastNode).CreateKey(t.Context(), nil, noRetry)
 			return err
 		}
-		if err := writeAfterRestart(east, second); err != nil {
+		if err := writeAfterRestart(eastNode, second); err != nil {
 			t.Fatalf("with right clocks: %v", err)
 		}
 
 		clocks.Store(second, -time.Hour)
-		for _, name := range []string{east, second} {
+		for _, name := range []string{eastNode, second} {
 			if err := writeAfterRestart(name); err != nil {
 				t.Fatalf("after a restart of only %s: %v", name, err)
 			}
 			time.Sleep(2 * time.Second)
 		}
 
-		err := writeAfterRestart(east, second)
+		err := writeAfterRestart(eastNode, second)
 		if err == nil || !strings.Contains(err.Error(), second+" shows") {
 			t.Errorf("without a kept time, CreateKey returned %v, want an error that names the clocks", err)
 		}
@@ -130,7 +130,7 @@ func TestRestartWithOneNodeDown(t *testing.T) {
 			t.Errorf("the leader's status has %q, want the clocks", got)
 		}
 		c.Start(third)
-		must(c.Client(east).CreateKey(t.Context(), nil, noRetry))(t)
+		must(c.Client(eastNode).CreateKey(t.Context(), nil, noRetry))(t)
 	})
 }
 

@@ -55,15 +55,15 @@ func TestAttackForgedAppendEntries(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := nodetest.New(t, 1, "us-east-1")
 		c.Ready()
-		before := c.Nodes[east].Status()
-		transport := raft.NewNetworkTransport(unauthenticatedRaft{must(c.Network.Listen("127.0.0.1:0"))(t), unauthenticatedDialer(c, east, 'R')}, 1, 2*time.Second, io.Discard)
+		before := c.Nodes[eastNode].Status()
+		transport := raft.NewNetworkTransport(unauthenticatedRaft{must(c.Network.Listen("127.0.0.1:0"))(t), unauthenticatedDialer(c, eastNode, 'R')}, 1, 2*time.Second, io.Discard)
 		defer transport.Close()
 		var resp raft.AppendEntriesResponse
 		err := transport.AppendEntries(raft.ServerID(before.ID), "x", &raft.AppendEntriesRequest{
 			RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(before.ID), Addr: []byte("x")},
 			Term:      before.Term + 100,
 		}, &resp)
-		if after := c.Nodes[east].Status(); err == nil || after.Term != before.Term {
+		if after := c.Nodes[eastNode].Status(); err == nil || after.Term != before.Term {
 			t.Errorf("unauthenticated AppendEntries returned %+v (%v) and changed term %d to %d", resp, err, before.Term, after.Term)
 		}
 	})
@@ -77,9 +77,9 @@ func TestAttackForgedSourceIP(t *testing.T) {
 		c.Ready()
 		key := create(c, kms.CreateKeyInput{BypassPolicyLockoutSafetyCheck: true, Policy: new(`{"Version": "2012-10-17", "Statement": [{
 			"Effect": "Allow", "Principal": "*", "Action": "kms:*", "Resource": "*", "Condition": {"IpAddress": {"aws:SourceIp": "10.1.2.3"}}}]}`)})
-		n, _ := c.File.Node(east)
+		n, _ := c.File.Node(eastNode)
 		for route, dial := range map[string]func(context.Context, string, string) (net.Conn, error){
-			"over the nodes' own port": unauthenticatedDialer(c, east, 'F'), "over the port for callers": c.Network.DialContext,
+			"over the nodes' own port": unauthenticatedDialer(c, eastNode, 'F'), "over the port for callers": c.Network.DialContext,
 		} {
 			r := signed(t, c.Caller, n, "DescribeKey", `{"KeyId": "`+*key.KeyId+`"}`)
 			r.Header.Set("x-meridian-source", "10.1.2.3")
@@ -104,13 +104,13 @@ func TestAttackNATSImpostor(t *testing.T) {
 		c := nodetest.New(t, 1, "us-east-1", "eu-west-1")
 		c.Ready()
 		c.AwaitFeatureLevel()
-		c.Stop(west)
-		dead, _ := c.File.Node(west)
+		c.Stop(westNode)
+		dead, _ := c.File.Node(westNode)
 		l := must(c.Network.Listen(dead.NATS))(t)
 		visits := make(chan string, 1000)
 		go impostor(l, visits)
 		id := create(c, kms.CreateKeyInput{MultiRegion: new(true), Tags: []types.Tag{{TagKey: new("secret"), TagValue: new("in-clear")}}}).KeyId
-		ok(t, replicateToWest(t, c.Client(east), id))
+		ok(t, replicateToWest(t, c.Client(eastNode), id))
 		time.Sleep(time.Minute)
 		l.Close()
 		if len(visits) < 3 {
@@ -129,7 +129,7 @@ func TestAttackNATSImpostor(t *testing.T) {
 func TestNATSPortSendsNoGreeting(t *testing.T) {
 	c := nodetest.New(t, 1, "us-east-1", "eu-west-1") // real sockets, because NATS treats in-memory connections as in-process
 	c.Ready()
-	own, _ := c.File.Node(west)
+	own, _ := c.File.Node(westNode)
 	greeting := func() string {
 		conn := must(c.Network.DialContext(t.Context(), "tcp", own.NATS))(t)
 		defer conn.Close()
@@ -138,16 +138,16 @@ func TestNATSPortSendsNoGreeting(t *testing.T) {
 		return string(output)
 	}
 	c.Eventually("the port is silent", func() bool { return greeting() == "" })
-	c.Stop(west)
-	c.Start(west)
+	c.Stop(westNode)
+	c.Start(westNode)
 	if output := greeting(); output != "" {
 		t.Errorf("right after a restart the port sent %.60q", output)
 	}
 	c.Ready()
 	id := create(c, kms.CreateKeyInput{MultiRegion: new(true)}).KeyId
-	ok(t, replicateToWest(t, c.Client(east), id))
+	ok(t, replicateToWest(t, c.Client(eastNode), id))
 	c.Eventually("the replica arrives", func() bool {
-		_, err := c.Client(west).DescribeKey(t.Context(), &kms.DescribeKeyInput{KeyId: id})
+		_, err := c.Client(westNode).DescribeKey(t.Context(), &kms.DescribeKeyInput{KeyId: id})
 		return err == nil
 	})
 }

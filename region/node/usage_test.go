@@ -26,7 +26,7 @@ func TestKeyUsageReachesEveryNode(t *testing.T) {
 		last := func(name string) *types.KeyLastUsageData {
 			return must(c.Client(name).GetKeyLastUsage(ctx, &kms.GetKeyLastUsageInput{KeyId: id}))(t).KeyLastUsage
 		}
-		if u := last(east); u == nil || u.Operation != "" || u.Timestamp != nil {
+		if u := last(eastNode); u == nil || u.Operation != "" || u.Timestamp != nil {
 			t.Errorf("last usage of an unused key: %+v", u)
 		}
 		var blob []byte

@@ -15,7 +15,7 @@ import (
 func isolated(t *testing.T, name string) (*testCluster, *fakeRegion) {
 	c := newTestCluster(t, 1)
 	g := c.regions[name]
-	for _, peer := range names {
+	for _, peer := range regionNames {
 		g.lives[peer] = 1
 	}
 	c.elect(name)
@@ -200,7 +200,7 @@ func TestFencedRegionLosesItsKeys(t *testing.T) {
 	if len(backlog.Pending) > 0 || backlog.Links[1].PendingKeys > 0 {
 		t.Errorf("replication is still pending: %+v", backlog)
 	}
-	if _, compared := Describe("east", "west", ref, east.families[ref]); compared {
+	if _, compared := AntiEntropyEntry("east", "west", ref, east.families[ref]); compared {
 		t.Error("anti-entropy finds a difference that it can never repair")
 	}
 }

@@ -92,7 +92,7 @@ func (s *server) readMembers(ctx context.Context, region, account string) (membe
 		}
 	}
 	for i, m := range members { // the listing omits policies, tags and grants
-		full, err := node.Key(ctx, m.KeyID, adminapi.Point{Account: m.Shared.Account, Grants: true})
+		full, err := node.Key(ctx, m.KeyID, adminapi.KeyQuery{Account: m.Shared.Account, Grants: true})
 		if err != nil {
 			return nil, err
 		}

@@ -51,7 +51,7 @@ type account struct {
 }
 
 func (a *account) explain(
-	ctx context.Context, name string, q adminapi.AuthQuery,
+	ctx context.Context, name string, q adminapi.Question,
 ) (r adminapi.ExplainResponse, err error) {
 	for i := range q.Recorded {
 		p := region.Predict(a.directory, a.views[name], time.Now().UnixMilli(), &q.Recorded[i])

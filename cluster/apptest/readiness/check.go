@@ -37,7 +37,7 @@ type Options struct {
 }
 
 // An explainer returns a Region's keys, or its predictions for requests.
-type explainer func(ctx context.Context, region string, q adminapi.AuthQuery) (adminapi.ExplainResponse, error)
+type explainer func(ctx context.Context, region string, q adminapi.Question) (adminapi.ExplainResponse, error)
 
 // check is the state of one run.
 type check struct {
@@ -182,7 +182,7 @@ func (c *check) dropOwnersCopies() {
 func (c *check) predict(ctx context.Context, name string, uses []*Use) error {
 	const batchSize = 20 // the largest requests then fit the body limit of the admin and control APIs
 	for batch := range slices.Chunk(uses, batchSize) {
-		var q adminapi.AuthQuery
+		var q adminapi.Question
 		for _, u := range batch {
 			q.Recorded = append(q.Recorded, c.requestIn(name, u))
 		}
@@ -251,7 +251,7 @@ const (
 
 // readKeys reads a Region's keys, and adds the conditions of their policies and grants to the classifier.
 func (c *check) readKeys(ctx context.Context, name string, in inventory) error {
-	response, err := c.explain(ctx, name, adminapi.AuthQuery{Inventory: true})
+	response, err := c.explain(ctx, name, adminapi.Question{Inventory: true})
 	if err != nil {
 		return fmt.Errorf("%w: read the keys of %s: %v", client.ErrUnknown, name, err)
 	}

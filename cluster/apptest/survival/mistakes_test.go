@@ -38,31 +38,31 @@ func TestDiagnosis(t *testing.T) {
 		"single-Region key": {failover("1234", "not-found"), 1, "single-region-key"},
 		"permissions":       {failover("mrk-1", "denied"), 1, "permissions-not-replicated"},
 		"alias, at the first request": {
-			testRun{faults: firstFails, requests: "0 east throttled =alias/a; 0.1 west not-found =alias/a", exit: 1},
+			testRun{faults: firstRequestThrottled, requests: "0 east throttled =alias/a; 0.1 west not-found =alias/a", exit: 1},
 			1, "alias-not-replicated",
 		},
 		"another alias, at the first request": {
-			testRun{faults: firstFails, requests: "0 east throttled =alias/a; 0.1 west not-found =alias/b", exit: 1}, 1, "failover-rejected",
+			testRun{faults: firstRequestThrottled, requests: "0 east throttled =alias/a; 0.1 west not-found =alias/b", exit: 1}, 1, "failover-rejected",
 		},
 		"an unrelated rejection": {
 			testRun{faults: eastFails, requests: "0 east ok; 0.1 west denied; 2 east down", exit: 1}, 1, "no-failover",
 		},
 		"a rejection without a fault": {
-			testRun{faults: firstFails, requests: "0 east ok; 5 west denied", exit: 1}, 0, "permissions-not-replicated",
+			testRun{faults: firstRequestThrottled, requests: "0 east ok; 5 west denied", exit: 1}, 0, "permissions-not-replicated",
 		},
-		"a tolerated rejection": {testRun{faults: firstFails, requests: "0 east ok; 5 west denied"}, 0, ""},
+		"a tolerated rejection": {testRun{faults: firstRequestThrottled, requests: "0 east ok; 5 west denied"}, 0, ""},
 		"a tolerated ARN": {
-			testRun{faults: firstFails, requests: "0 east ok; 5 west not-found =" + eastARN}, 0, "arn-of-another-region",
+			testRun{faults: firstRequestThrottled, requests: "0 east ok; 5 west not-found =" + eastARN}, 0, "arn-of-another-region",
 		},
 
 		"no retry": {
-			testRun{faults: firstFails, requests: "0 east throttled #a", exit: 1, end: time.Second}, 1, "no-retry",
+			testRun{faults: firstRequestThrottled, requests: "0 east throttled #a", exit: 1, end: time.Second}, 1, "no-retry",
 		},
 		"an injected error that must not be retried": {testRun{
 			faults: "1s error us-east-1 --error DisabledException for 5s", requests: "2 east disabled #a", exit: 1,
 		}, 1, ""},
 		"a failover instead of a retry": {
-			testRun{faults: firstFails, requests: "0 east throttled #a; 0.1 west no-node #b", exit: 1}, 0, "",
+			testRun{faults: firstRequestThrottled, requests: "0 east throttled #a; 0.1 west no-node #b", exit: 1}, 0, "",
 		},
 		"retries were used up": {
 			testRun{faults: "1s error us-east-1 for 5s", requests: "2 east error #a; 3 east error #a", exit: 1},
@@ -188,7 +188,7 @@ func TestAdviceFitsTheSDK(t *testing.T) {
 
 func TestAdviceAgreesWithTheRequests(t *testing.T) {
 	const (
-		opening     = firstFails + ";0s error us-east-1 attempts fair count 1 for 1s"
+		opening     = firstRequestThrottled + ";0s error us-east-1 attempts fair count 1 for 1s"
 		thenSilence = "1s outage us-east-1 for 2s;5s outage us-east-1 mode hang for 16s"
 		failsOver   = "2 east down; 2.1 west ok;"
 	)
@@ -217,7 +217,7 @@ func TestAdviceAgreesWithTheRequests(t *testing.T) {
 			"Fall back sooner. Retry less before you fall back.",
 		},
 		"a failover after a throttle only": {testRun{
-			faults: firstFails + ";" + eastFails, requests: "0 east throttled; 0.1 west ok; 2 east down", exit: 1,
+			faults: firstRequestThrottled + ";" + eastFails, requests: "0 east throttled; 0.1 west ok; 2 east down", exit: 1,
 		}, "Fall back after KMSInternalException too."},
 		"a failover after the same error": {testRun{
 			faults:   "1s outage us-east-1 for 2s;5s outage us-east-1 for 7s",

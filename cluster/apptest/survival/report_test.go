@@ -21,7 +21,7 @@ import (
 // failedRun has survived some faults, and then failed in a silence.
 func failedRun() testRun {
 	return testRun{
-		faults: firstFails + ";0s error us-east-1 attempts fair count 1 for 1s;1s outage us-east-1 for 2s;" +
+		faults: firstRequestThrottled + ";0s error us-east-1 attempts fair count 1 for 1s;1s outage us-east-1 for 2s;" +
 			"5s outage us-east-1 mode hang for 16s",
 		skipped: "22s latency us-east-1 by 1s for 1s;23s kill us-east-1/1 for 1s",
 		requests: "0 east throttled #a; 0.1 east ok #a; 0.2 east error #b; 0.3 east ok #b; 2 east down; 2.1 west ok; " +
@@ -150,7 +150,7 @@ func TestRerunsCanFailAsTheGeneratedFaultsDid(t *testing.T) {
 
 func TestLanes(t *testing.T) {
 	r := testRun{
-		faults:   firstFails + ";" + eastCloses,
+		faults:   firstRequestThrottled + ";" + eastCloses,
 		requests: "0 east ok; 1.1 east ok; 1.5 east closed; 1.6 west ok; 2.5 east closed #a",
 		exit:     1,
 	}.report(t)
@@ -287,7 +287,7 @@ func TestTextOfEachOutcome(t *testing.T) {
 		},
 		"gave up 1 call\n":            {requests: "2 east down #a"},
 		"they have no invocation IDs": {requests: "2 east down; 3 east ok"},
-		"check --seed-file too":       {faults: firstFails, requests: "0 east throttled; 0.1 west not-found", exit: 1},
+		"check --seed-file too":       {faults: firstRequestThrottled, requests: "0 east throttled; 0.1 west not-found", exit: 1},
 		"Fix       Retry for longer":  {faults: "1s error us-east-1 for 5s", requests: "2 east error; 2.5 east error", exit: 1},
 	} {
 		run.faults = cmp.Or(run.faults, eastFails)
@@ -355,10 +355,10 @@ func TestShrinkReportsWhyItStopped(t *testing.T) {
 			return &Report{Problem: interrupted}, nil
 		},
 	} {
-		r := testRun{faults: firstFails + ";" + eastFails, requests: "2 east down", exit: 1}.report(t)
+		r := testRun{faults: firstRequestThrottled + ";" + eastFails, requests: "2 east down", exit: 1}.report(t)
 		slices.Reverse(r.Faults) // as if the first had begun late
 		r.shrink(&Options{Note: func(string, ...any) {}}, rerun)
-		if got := r.Shrunk.text(); !strings.Contains(got, want) || !strings.HasSuffix(got, firstFails+"\n"+eastFails) {
+		if got := r.Shrunk.text(); !strings.Contains(got, want) || !strings.HasSuffix(got, firstRequestThrottled+"\n"+eastFails) {
 			t.Errorf("want %q and the faults in order, got:\n%s", want, got)
 		}
 	}

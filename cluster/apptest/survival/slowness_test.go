@@ -47,7 +47,7 @@ func TestSlownessIsInconclusive(t *testing.T) {
 			faults: isolated + "4s error us-east-1 for 5s", requests: "1-4 east canceled; 4 east ok; 6-7 east error", exit: 1,
 		}, ProgramFailed},
 		"after a tolerated error": {testRun{
-			faults: firstFails, requests: "0 east throttled #a; 5-8 east canceled #b", exit: 1, end: 8 * time.Second,
+			faults: firstRequestThrottled, requests: "0 east throttled #a; 5-8 east canceled #b", exit: 1, end: 8 * time.Second,
 		}, Inconclusive},
 		"long before the exit": {testRun{faults: isolated, requests: "1-4 east ok", exit: 1}, ProgramFailed},
 		"beside a real outage": {testRun{
@@ -64,7 +64,7 @@ func TestSlownessIsInconclusive(t *testing.T) {
 
 func TestSlownessIsNotBlamedOnAToleratedRejection(t *testing.T) {
 	const requests = "0 east ok; 0.1 west denied; 5-8 east canceled"
-	r := testRun{faults: firstFails, requests: requests, exit: 1}.report(t)
+	r := testRun{faults: firstRequestThrottled, requests: requests, exit: 1}.report(t)
 	if r.Verdict != Inconclusive || len(r.Mistakes) > 0 {
 		t.Errorf("want no mistake in:%s", r)
 	}

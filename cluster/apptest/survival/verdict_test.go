@@ -18,12 +18,12 @@ import (
 )
 
 const (
-	eastARN     = "arn:aws:kms:us-east-1:000000000000:key/mrk-1"
-	eastFails   = "1s outage us-east-1 for 10s"
-	eastCloses  = "1s outage us-east-1 mode refuse for 10s"
-	eastSilent  = "1s outage us-east-1 mode hang for 16s"
-	firstFails  = "0s throttle us-east-1 attempts fair count 1 for 1s"
-	runDuration = 30 * time.Second
+	eastARN               = "arn:aws:kms:us-east-1:000000000000:key/mrk-1"
+	eastFails             = "1s outage us-east-1 for 10s"
+	eastCloses            = "1s outage us-east-1 mode refuse for 10s"
+	eastSilent            = "1s outage us-east-1 mode hang for 16s"
+	firstRequestThrottled = "0s throttle us-east-1 attempts fair count 1 for 1s"
+	runDuration           = 30 * time.Second
 )
 
 // callResults maps the short results in requests to entries of the request log.
@@ -312,10 +312,10 @@ func TestVerdict(t *testing.T) {
 		}}},
 
 		{Inconclusive, "could fail it", testRun{faults: delay, requests: "2 east delayed", generated: true}},
-		{Inconclusive, "could fail it", testRun{faults: firstFails, requests: "0 east ok", generated: true}},
-		{Passed, "passed", testRun{faults: firstFails, requests: "0 east throttled #a; 1 east ok #a", generated: true}},
-		{Inconclusive, "no invocation IDs", testRun{faults: firstFails, requests: "0 east throttled; 1 east ok"}},
-		{Inconclusive, "gave up 1 call", testRun{faults: firstFails, requests: "0 east throttled", generated: true}},
+		{Inconclusive, "could fail it", testRun{faults: firstRequestThrottled, requests: "0 east ok", generated: true}},
+		{Passed, "passed", testRun{faults: firstRequestThrottled, requests: "0 east throttled #a; 1 east ok #a", generated: true}},
+		{Inconclusive, "no invocation IDs", testRun{faults: firstRequestThrottled, requests: "0 east throttled; 1 east ok"}},
+		{Inconclusive, "gave up 1 call", testRun{faults: firstRequestThrottled, requests: "0 east throttled", generated: true}},
 		{Passed, "passed", testRun{faults: delay, requests: "2 east delayed"}},
 		{Passed, "passed", testRun{faults: delay + ";9s error us-east-1 for 1s", requests: "2 east delayed"}},
 		{Passed, "passed", testRun{faults: delay, skipped: "20s rotate", requests: "2 east delayed"}},
@@ -339,7 +339,7 @@ func TestVerdict(t *testing.T) {
 }
 
 func TestCoverage(t *testing.T) {
-	const faults = firstFails + ";0.5s error us-east-1 p 0.1 for 0.4s;1s outage us-east-1 for 2s;" +
+	const faults = firstRequestThrottled + ";0.5s error us-east-1 p 0.1 for 0.4s;1s outage us-east-1 for 2s;" +
 		"5s outage us-east-1 mode refuse for 2s;8s outage us-east-1 mode hang for 2s;11s kill us-east-1/1 for 1s"
 	const traffic = "0 east throttled #a; 0.1 east ok #a; 0.6 east ok; 2 east down; 2.1 west ok; " +
 		"6.9 east closed; 7.1 east ok; 8.1-9.9 east held; 11.5 east ok"
@@ -369,7 +369,7 @@ func TestCoverage(t *testing.T) {
 			t.Errorf("coverage of kills = %+v, want 2 planned, 1 run and 1 met", kill)
 		}
 	}
-	r := testRun{faults: firstFails, requests: "0 east throttled", generated: true}.report(t)
+	r := testRun{faults: firstRequestThrottled, requests: "0 east throttled", generated: true}.report(t)
 	if !strings.Contains(r.String(), " outage: needs --survive-outage\n") {
 		t.Errorf("a default run does not say that it has no outages:%s", r)
 	}
@@ -459,7 +459,7 @@ func TestNoSuccessNoPass(t *testing.T) {
 				verdict = Passed
 			}
 			options := Options{Plan: Plan{MaxOutage: maxOutage}, Check: "true"}
-			r := testRun{faults: firstFails, requests: requests, options: options}.report(t)
+			r := testRun{faults: firstRequestThrottled, requests: requests, options: options}.report(t)
 			if r.Verdict != verdict || !strings.Contains(r.Summary+".", want) {
 				t.Errorf("%s with --max-outage %v:%s", requests, maxOutage, r)
 			}
@@ -478,7 +478,7 @@ func TestCoverageShowsTheSlowestFailover(t *testing.T) {
 }
 
 func TestDryRunIsASuccess(t *testing.T) {
-	r := testRun{faults: firstFails, requests: "0 east throttled #a; 0.5 east dry-run #a; 2 east dry-run"}.report(t)
+	r := testRun{faults: firstRequestThrottled, requests: "0 east throttled #a; 0.5 east dry-run #a; 2 east dry-run"}.report(t)
 	if r.Verdict != Passed {
 		t.Errorf("verdict = %v, want a pass:\n%s", r.Verdict, r)
 	}
@@ -489,7 +489,7 @@ func TestDryRunIsASuccess(t *testing.T) {
 
 func TestPassNamesTheOperationsThatMetNoOutage(t *testing.T) {
 	r := testRun{
-		faults:   firstFails + ";" + eastFails,
+		faults:   firstRequestThrottled + ";" + eastFails,
 		requests: "0 east throttled Sign #a; 0.2 east ok Sign #a; 0.5 west ok Verify; 2 east down; 2.1 west ok; 12 east ok",
 		options:  Options{Plan: Plan{SurviveOutage: []string{east}}},
 	}.report(t)

@@ -66,7 +66,7 @@ var defects = []defect{{
 	"region/peer/lease/holder.go", "int64(clock()) >= until", "until <= 0",
 }, {
 	"leases", "a new leader does not wait for earlier leases",
-	"region/peer/lease/lessor.go", "case l.settled:", "case l != nil:",
+	"region/peer/lease/lessor.go", "case l.priorEnded:", "case l != nil:",
 }, {
 	"leases", "a leader grants leases without a majority",
 	"region/peer/lease/lessor.go", "confirmed[(len(confirmed)-1)/2]", "confirmed[len(confirmed)-1]",
@@ -116,7 +116,7 @@ var defects = []defect{{
 	"region/read_rowcache.go", "c.grants.clear()", "",
 }, {
 	"shredding", "an unreachable node counts as having shredded",
-	"region/node/featurelevel.go", "s.err != nil || s.Destroyed < seq", "s.err == nil && s.Destroyed < seq",
+	"region/node/featurelevel.go", "s.err != nil || s.ShreddedSeq < seq", "s.err == nil && s.ShreddedSeq < seq",
 }, {
 	"shredding", "a node confirms shredding before it has saved its key ring",
 	"region/material_shred.go", " && r.Ring.Changes() == r.rings.saved.Load()", "",
@@ -126,12 +126,12 @@ var defects = []defect{{
 }, {
 	"audit", "the audit log's directory is not synced",
 	"region/api/audit/log.go", "errors.Join(fsync.Dir(c.Dir), fsync.Dir(filepath.Dir(c.Dir)))",
-	"func() error { _ = fsync.Dir; return nil }()",
+	"func() error { _ = fsync.Dir; return errors.Join() }()",
 }, {
 	"audit", "a crash leaves no mark in the audit log",
 	"region/api/audit/crash.go", "if IsOpen(c.Dir) {", "if false {",
 }, {
 	"audit", "requests that fail for lack of a leader are not audited",
 	"region/api/audit/log.go", "l.enqueue(&queueItem{call: c,",
-	"if c.Fault != nil && c.Fault.StatusCode() >= 500 {\nreturn\n}\nl.enqueue(&queueItem{call: c,",
+	"if c.Err != nil && c.Err.StatusCode() >= 500 {\nreturn\n}\nl.enqueue(&queueItem{call: c,",
 }}

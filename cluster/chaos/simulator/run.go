@@ -104,7 +104,7 @@ func (r *Result) violatedAt() (at time.Duration, known bool) {
 		end = int64(r.ExitedAt)
 	case "decrypt loop":
 		for _, loop := range r.Loops {
-			i := slices.IndexFunc(loop.Failures, func(f chaos.LoopFailure) bool { return !f.Excused })
+			i := slices.IndexFunc(loop.Failures, func(f chaos.ProbeFailure) bool { return !f.Excused })
 			if i >= 0 && (end == 0 || loop.Failures[i].End < end) {
 				end = loop.Failures[i].End
 			}

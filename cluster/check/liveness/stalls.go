@@ -95,7 +95,7 @@ func (r *Replication) Observe(at int64, lags []relay.Lag, silent []string) {
 	for _, lag := range lags {
 		l := link{lag.From, lag.To}
 		r.pending[l] = r.pending[l].next(sample{at, lag.PendingKeys, lag.OldestMillis})
-		r.unacknowledged[l] = r.unacknowledged[l].next(sample{at, lag.PendingKeys - lag.AckedKeys, lag.OldestMillis})
+		r.unacknowledged[l] = r.unacknowledged[l].next(sample{at, lag.PendingKeys - lag.SaidKeys, lag.OldestMillis})
 	}
 	for _, from := range silent {
 		for _, to := range r.regions {

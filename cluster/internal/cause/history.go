@@ -66,9 +66,9 @@ func (f *failure) pastKey(ctx context.Context, account, id string) (k pastKey) {
 	results := make([][]adminapi.KeyState, len(regions))
 	var queries sync.WaitGroup
 	for i, region := range regions {
-		at := adminapi.Point{AtMillis: f.record.Meridian.TimeMillis}
+		at := adminapi.KeyQuery{AtMillis: f.record.Meridian.TimeMillis}
 		if seq := f.record.Meridian.Seq; region == f.Region && seq > 0 { // more exact than the time
-			at = adminapi.Point{Seq: seq}
+			at = adminapi.KeyQuery{Seq: seq}
 		}
 		queries.Go(func() { // a Region that fails has no result
 			results[i], _, _ = f.cluster.KeyStates(ctx, []string{region}, client.KeyName{ID: id, Account: account}, at)

@@ -13,7 +13,7 @@ import (
 )
 
 // Explain queries a Region for an authorization decision and the reasons for it.
-func (c *Client) Explain(ctx context.Context, region string, q adminapi.AuthQuery) (adminapi.ExplainResponse, error) {
+func (c *Client) Explain(ctx context.Context, region string, q adminapi.Question) (adminapi.ExplainResponse, error) {
 	r, err := c.Region(region)
 	if err != nil {
 		return adminapi.ExplainResponse{}, err

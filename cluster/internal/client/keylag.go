@@ -151,7 +151,7 @@ func (c *Client) lagsOfStates(states []adminapi.KeyState) (view.KeyLags, error) 
 
 // oneKey returns a multi-Region key's state in each Region that has the key.
 func (c *Client) oneKey(ctx context.Context, key KeyName) (known []adminapi.KeyState, silent []string, err error) {
-	states, silent, err := c.KeyStates(ctx, nil, key, adminapi.Point{})
+	states, silent, err := c.KeyStates(ctx, nil, key, adminapi.KeyQuery{})
 	known = slices.DeleteFunc(states, func(s adminapi.KeyState) bool { return !s.Known })
 	switch {
 	case err != nil:

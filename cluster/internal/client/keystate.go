@@ -15,9 +15,9 @@ import (
 // ParsePoint parses a point in a Region's history: an event log sequence number, an RFC 3339 time,
 // or a time as `meridian events` prints it. A time without a date means its latest occurrence
 // before now, which must be in Region time.
-func ParsePoint(text string, now time.Time) (adminapi.Point, error) {
+func ParsePoint(text string, now time.Time) (adminapi.KeyQuery, error) {
 	if seq, err := strconv.ParseUint(text, 10, 64); err == nil && seq > 0 {
-		return adminapi.Point{Seq: seq}, nil
+		return adminapi.KeyQuery{Seq: seq}, nil
 	}
 	for _, form := range []string{time.RFC3339, time.DateTime, time.TimeOnly} {
 		at, err := time.Parse(form, text)
@@ -32,10 +32,10 @@ func ParsePoint(text string, now time.Time) (adminapi.Point, error) {
 			}
 		}
 		if at.UnixMilli() > 0 {
-			return adminapi.Point{AtMillis: at.UnixMilli()}, nil
+			return adminapi.KeyQuery{AtMillis: at.UnixMilli()}, nil
 		}
 	}
-	return adminapi.Point{}, fmt.Errorf(
+	return adminapi.KeyQuery{}, fmt.Errorf(
 		"%w: %.80q is neither a log sequence number such as 42 nor a time such as 2026-01-31T12:00:00Z or 13:08:13",
 		ErrUsage, text,
 	)
@@ -68,7 +68,7 @@ func (c *Client) ClockOffset() time.Duration {
 // KeyStates fetches a key's current or past state from the given Regions (all, if empty). Regions
 // that do not respond are listed in silent.
 func (c *Client) KeyStates(
-	ctx context.Context, regions []string, k KeyName, at adminapi.Point,
+	ctx context.Context, regions []string, k KeyName, at adminapi.KeyQuery,
 ) (states []adminapi.KeyState, silent []string, err error) {
 	targets, err := c.regions(regions)
 	if err != nil {

@@ -70,7 +70,7 @@ func (c *Client) Status(ctx context.Context) (view.Status, error) {
 		s.BackupCatalogError = err.Error()
 	}
 	s.UnconvertedRootKeys, _ = c.UnconvertedRootKeys() // a node that cannot read its root key reports that
-	s.RootKey = c.Layout.RootKey
+	s.RootKeyProvider = c.Layout.RootKey
 	for i := range s.Regions {
 		if err := c.addEvidence(ctx, &c.Layout.Regions[i], &s.Regions[i]); err != nil {
 			return s, err

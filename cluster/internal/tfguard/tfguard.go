@@ -166,7 +166,7 @@ func isForeign(ctx context.Context, c client.Client, region string, key client.K
 	}
 	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
 	defer cancel()
-	states, silent, err := c.KeyStates(ctx, regions, key, adminapi.Point{})
+	states, silent, err := c.KeyStates(ctx, regions, key, adminapi.KeyQuery{})
 	if err != nil {
 		return false, err
 	}

@@ -22,8 +22,8 @@ type Advice struct {
 	Next string `json:"next,omitempty"`
 	// Shell replaces Next if the step is not a meridian command. It is a complete command line.
 	Shell string `json:"shell,omitempty"`
-	// Then is a second command that must follow Next at once, because the status in between does not show the problem.
-	Then         string `json:"then,omitempty"`
+	// FollowUp is a command that must follow Next at once, because the status in between does not show the problem.
+	FollowUp     string `json:"then,omitempty"`
 	Cost         string `json:"cost,omitempty"` // the data that running Next would lose; empty if none
 	BlocksWrites bool   `json:"stops,omitempty"`
 	// Else is the fallback command, for when Next does not help or the problem does not clear by
@@ -610,44 +610,4 @@ func (r *RegionStatus) recoveryCommand() (command, cost string) {
 func (a *Advice) Concerns(region string) bool {
 	inRegion := func(name string) bool { return layout.RegionOf(name) == region }
 	return slices.ContainsFunc(strings.Fields(a.About), inRegion)
-}
-
-// Text formats the advice as one line. The program argument is the binary name to use in commands.
-func (a *Advice) Text(program string) string { return a.About + ": " + a.Detail(program) }
-
-// Detail is like [Advice.Text] without the leading subject (About).
-func (a *Advice) Detail(program string) string {
-	text := a.Problem
-	if a.Shell != "" {
-		text += ". Next: `" + a.Shell + "`"
-	}
-	if a.Next != "" {
-		text += ". Next: `" + program + " " + a.Next + "`" + costClause(a.Cost)
-	}
-	if a.Then != "" { // quoted separately, because the CLI adds its --data flag only after a backquote
-		text += ", and then `" + program + " " + a.Then + "`"
-	}
-	if a.Else != "" {
-		text += ". If the problem persists: `" + program + " " + a.Else + "`" + costClause(a.ElseCost)
-	}
-	return text
-}
-
-// commandLine returns Shell, or else Next and Then, as one line for a shell.
-func (a *Advice) commandLine(program string) string {
-	if a.Shell != "" {
-		return a.Shell
-	}
-	line := program + " " + a.Next
-	if a.Then != "" {
-		line += " && " + program + " " + a.Then
-	}
-	return line
-}
-
-func costClause(cost string) string {
-	if cost == "" {
-		return ""
-	}
-	return ", which loses " + cost
 }

@@ -64,7 +64,7 @@ func (r *RegionStatus) haltedAdvice() []Advice {
 			a.Problem += ". Keep the machines from restarting the stopped nodes until it has finished"
 		}
 		a.Next = "stop " + strings.Join(r.names(mustStop), " ")
-		a.Then = recovery
+		a.FollowUp = recovery
 	}
 	return []Advice{a}
 }

@@ -9,7 +9,7 @@ import (
 )
 
 func TestAdviceQuotesEachCommand(t *testing.T) {
-	a := view.Advice{Problem: "problem", Next: "one", Then: "two"}
+	a := view.Advice{Problem: "problem", Next: "one", FollowUp: "two"}
 	const want = "problem. Next: `meridian one`, and then `meridian two`"
 	if got := a.Detail("meridian"); got != want {
 		t.Errorf("got %q, want %q", got, want)

@@ -28,7 +28,7 @@ func (l Lags) Text() string {
 			switch {
 			case l.Paused:
 				link = "paused"
-			case l.Partitioned:
+			case l.Cut:
 				link = "cut"
 			case l.LinkUp:
 				link = "up"
@@ -53,7 +53,7 @@ func (l Lags) MarkPartitions(faults []fault.Rule) {
 			return r.Kind == fault.Partition && (forward || backward)
 		}
 		if slices.ContainsFunc(faults, blocks) {
-			l[i].Partitioned, l[i].LinkUp = true, false
+			l[i].Cut, l[i].LinkUp = true, false
 		}
 	}
 }

@@ -16,10 +16,10 @@ func (s *Status) rootKeyAdvice() []Advice {
 		About: "root keys",
 		Problem: "a change of their provider was interrupted, and has not reached " +
 			strings.Join(s.UnconvertedRootKeys, ", "),
-		Next: "up --detach " + shellquote.Join("--root-key", cmp.Or(s.RootKey, "file")),
+		Next: "up --detach " + shellquote.Join("--root-key", cmp.Or(s.RootKeyProvider, "file")),
 	}
 	if s.SupervisorPID != 0 {
-		a.Next, a.Then = "down", a.Next
+		a.Next, a.FollowUp = "down", a.Next
 	}
 	return []Advice{a}
 }

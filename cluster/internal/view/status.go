@@ -88,7 +88,7 @@ type Status struct {
 	BackupCatalogError string `json:"backupCatalogError,omitempty"`
 	// UnconvertedRootKeys lists the local nodes whose root key does not have RootKey, the cluster's provider.
 	UnconvertedRootKeys []string `json:"unconvertedRootKeys,omitempty"`
-	RootKey             string   `json:"rootKey,omitempty"` // empty for plain files
+	RootKeyProvider     string   `json:"rootKey,omitempty"` // empty for plain files
 	// Binary name to use in suggested commands; empty means "meridian".
 	Program string `json:"-"`
 	// OtherFaults describes the injected faults that no other field shows, such as fault rules.
@@ -300,7 +300,7 @@ func (s *Status) writeConditions(b *strings.Builder) {
 func (s *Status) writeAdvice(b *strings.Builder) {
 	advice := s.Advice()
 	for _, a := range advice {
-		hasSimpleFix := a.Cost == "" && a.Next != "" && a.Then == ""
+		hasSimpleFix := a.Cost == "" && a.Next != "" && a.FollowUp == ""
 		if hasSimpleFix && a.About != "gateway" && a.About != "supervisor" {
 			continue // the earlier output already shows the problem
 		}

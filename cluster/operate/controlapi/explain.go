@@ -170,7 +170,7 @@ func validateRecordedPolicy(
 	if text == "" {
 		return nil, "the audit record has no policy: pass it to `meridian explain --policy`"
 	}
-	response, err := c.Explain(ctx, r.AWSRegion, adminapi.AuthQuery{Policy: text})
+	response, err := c.Explain(ctx, r.AWSRegion, adminapi.Question{Policy: text})
 	switch {
 	case err != nil:
 		return nil, "the policy cannot be validated: " + err.Error()
@@ -182,7 +182,7 @@ func validateRecordedPolicy(
 
 // servedQuery returns the query that explains a record, which must have a Denial or be of a KMS operation.
 // The Region rebuilds the state of the query's Key, if it has one.
-func servedQuery(r *cloudtrail.Record) adminapi.AuthQuery {
+func servedQuery(r *cloudtrail.Record) adminapi.Question {
 	requests := r.Requests(false)
 	q := &region.ServedRequest{
 		RecordedRequest: requests[0].RecordedRequest,
@@ -194,7 +194,7 @@ func servedQuery(r *cloudtrail.Record) adminapi.AuthQuery {
 		PrincipalTags:   r.Meridian.PrincipalTags,
 		Failed:          r.Meridian.Denial,
 	}
-	query := adminapi.AuthQuery{Served: q, Seq: r.Meridian.Seq, AtMillis: q.AtMillis}
+	query := adminapi.Question{Served: q, Seq: r.Meridian.Seq, AtMillis: q.AtMillis}
 	d := q.Failed
 	if d == nil {
 		switch op, _ := kmsapi.Lookup(r.EventName); {

@@ -24,8 +24,8 @@ type Inspector interface {
 	FindKey(ctx context.Context, account, name string, regions []string) (client.KeyName, error)
 	// Keys returns the keys that q selects, without policies, tags and grants.
 	Keys(ctx context.Context, q KeyQuery) (KeyStates, error)
-	KeyStates(ctx context.Context, regions []string, key client.KeyName, at adminapi.Point) (KeyStates, error)
-	Explain(ctx context.Context, region string, q adminapi.AuthQuery) (adminapi.ExplainResponse, error)
+	KeyStates(ctx context.Context, regions []string, key client.KeyName, at adminapi.KeyQuery) (KeyStates, error)
+	Explain(ctx context.Context, region string, q adminapi.Question) (adminapi.ExplainResponse, error)
 	Events(ctx context.Context, regions []string, q adminapi.EventQuery, show func(*timeline.Entry) error) error
 	Audit(ctx context.Context, q client.AuditQuery, show func(*audit.Record) error) error
 	FaultHistory(context.Context) (faultlog.History, error)
@@ -87,7 +87,7 @@ func (l localInspector) FindKey(ctx context.Context, account, name string, regio
 
 // Explain also accepts an operation's name as the action, because the audit log shows that.
 func (l localInspector) Explain(
-	ctx context.Context, region string, q adminapi.AuthQuery,
+	ctx context.Context, region string, q adminapi.Question,
 ) (adminapi.ExplainResponse, error) {
 	if _, isOperation := kmsapi.Lookup(q.Action); isOperation {
 		q.Action = "kms:" + q.Action
@@ -110,7 +110,7 @@ func (l localInspector) Keys(ctx context.Context, q KeyQuery) (KeyStates, error)
 }
 
 func (l localInspector) KeyStates(
-	ctx context.Context, regions []string, key client.KeyName, at adminapi.Point,
+	ctx context.Context, regions []string, key client.KeyName, at adminapi.KeyQuery,
 ) (KeyStates, error) {
 	states, unreachable, err := l.Client.KeyStates(ctx, regions, key, at)
 	return KeyStates{States: states, Unreachable: unreachable, Stale: freshness.StaleRegions(ctx)}, err

@@ -53,7 +53,7 @@ func (r remoteInspector) Keys(ctx context.Context, q KeyQuery) (KeyStates, error
 }
 
 func (r remoteInspector) KeyStates(
-	ctx context.Context, regions []string, key client.KeyName, at adminapi.Point,
+	ctx context.Context, regions []string, key client.KeyName, at adminapi.KeyQuery,
 ) (KeyStates, error) {
 	query := url.Values{
 		"id":      {key.ID},
@@ -66,7 +66,7 @@ func (r remoteInspector) KeyStates(
 }
 
 func (r remoteInspector) Explain(
-	ctx context.Context, region string, q adminapi.AuthQuery,
+	ctx context.Context, region string, q adminapi.Question,
 ) (adminapi.ExplainResponse, error) {
 	return call[adminapi.ExplainResponse](ctx, r.api, http.MethodPost, "/explain?region="+url.QueryEscape(region), q)
 }

@@ -142,14 +142,14 @@ func (s *Server) getKeyState(r request, _ none) (json.RawMessage, error) {
 		return nil, err
 	}
 	key.Account = cmp.Or(key.Account, in.query.Get("account"))
-	at := adminapi.Point{Seq: in.number("seq"), AtMillis: int64(min(in.number("at"), math.MaxInt64))}
+	at := adminapi.KeyQuery{Seq: in.number("seq"), AtMillis: int64(min(in.number("at"), math.MaxInt64))}
 	if in.err != nil {
 		return nil, in.err
 	}
 	return asJSON(Inspect(in.Client).KeyStates(r.Context(), in.regions, key, at))
 }
 
-func (s *Server) explain(r request, q adminapi.AuthQuery) (json.RawMessage, error) {
+func (s *Server) explain(r request, q adminapi.Question) (json.RawMessage, error) {
 	in, err := s.newInspection(r, "region")
 	if err != nil {
 		return nil, err

@@ -35,7 +35,7 @@ func (m *Manager) Add(ctx context.Context, place string, readReplica bool) (resu
 	if !resuming {
 		name = layout.NodeName(region.Name, m.newNumber(place))
 	}
-	endTrace := m.traceChange(name)
+	endTrace := m.notifyChange(name)
 	defer endTrace()
 
 	switch {
@@ -58,12 +58,12 @@ func (m *Manager) Add(ctx context.Context, place string, readReplica bool) (resu
 
 // targetRegion validates place, a Region or node name, and returns its Region.
 func (m *Manager) targetRegion(place string) (*layout.Region, error) {
-	region, ok := m.File.Region(layout.RegionOf(place))
+	region, ok := m.Layout.Region(layout.RegionOf(place))
 	if !ok || (place != region.Name && layout.NodeNumber(place) == 0) {
 		return nil, fmt.Errorf(
 			"%w: %q is neither a Region of the cluster (%s) nor a node with a number from 1 to %d, such as %s",
-			client.ErrUsage, place, strings.Join(m.File.Names(), ", "), layout.MaxNodes,
-			layout.NodeName(m.File.Regions[0].Name, 4),
+			client.ErrUsage, place, strings.Join(m.Layout.Names(), ", "), layout.MaxNodes,
+			layout.NodeName(m.Layout.Regions[0].Name, 4),
 		)
 	}
 	return region, nil
@@ -73,7 +73,7 @@ func (m *Manager) targetRegion(place string) (*layout.Region, error) {
 // admitting.
 func (m *Manager) findJoining(ctx context.Context, place string, readReplica bool) (n layout.Node, ok bool) {
 	_, list, _ := m.members(ctx, layout.RegionOf(place)) // without a leader, rely on the node directories
-	region, _ := m.File.Region(layout.RegionOf(place))
+	region, _ := m.Layout.Region(layout.RegionOf(place))
 	for _, n := range region.Nodes {
 		if n.ReadReplica == readReplica && (place == region.Name || place == n.Name) && m.admissionPending(n, list) {
 			return n, true
@@ -86,6 +86,6 @@ func (m *Manager) findJoining(ctx context.Context, place string, readReplica boo
 // promoted to voter.
 func (m *Manager) admissionPending(n layout.Node, members []adminapi.Member) bool {
 	f, err := layout.ReadNode(m.Dir.Node(n.Name))
-	waits := slices.Contains(members, adminapi.Member{ID: n.ID, Addr: n.Internal}) && !n.ReadReplica
-	return err == nil && !n.Remote && f.ID == n.ID && (f.Joining || waits)
+	awaitsPromotion := slices.Contains(members, adminapi.Member{ID: n.ID, Addr: n.Internal}) && !n.ReadReplica
+	return err == nil && !n.Remote && f.ID == n.ID && (f.Joining || awaitsPromotion)
 }

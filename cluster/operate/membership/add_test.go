@@ -306,7 +306,7 @@ func TestRegionRing(t *testing.T) {
 					tc.prepare(c)
 				}
 				m := c.manager()
-				ring, err := m.RegionRing(&m.File.Regions[0], tc.except)
+				ring, err := m.RegionRing(&m.Layout.Regions[0], tc.except)
 				if tc.want != "" {
 					wantError(t, err, nil, tc.want)
 				} else if err != nil || ring.Public().NKey != c.ring.Public().NKey {

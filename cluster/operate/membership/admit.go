@@ -158,7 +158,7 @@ func RunAdmission(ctx context.Context, load func() *Manager) {
 	lastLog := time.Now()         // errors recur in every poll, so their logging is rate-limited
 	for wake.Sleep(ctx, admissionInterval) == nil {
 		m := load()
-		for _, region := range m.File.Names() {
+		for _, region := range m.Layout.Names() {
 			// A Region that waits for remote machines can run on a temporary node, its stand-in. Remove that
 			// once all of them have joined.
 			err := m.removeStandIn(ctx, region)
@@ -167,7 +167,7 @@ func RunAdmission(ctx context.Context, load func() *Manager) {
 				m.Logf("%v", err)
 			}
 		}
-		polled := m.File // tryAdvance may replace m.File with one that lacks a node
+		polled := m.Layout // tryAdvance may replace m.File with one that lacks a node
 		for _, name := range polled.Nodes() {
 			n, _ := polled.Node(name)
 			if admitted[n.ID] {
@@ -197,7 +197,7 @@ func (m *Manager) tryAdvance(ctx context.Context, n layout.Node) (stage, error) 
 		return stageUnreachable, nil
 	}
 	defer unlock()
-	if listed, ok := m.File.Node(n.Name); !ok || listed.ID != n.ID {
+	if listed, ok := m.Layout.Node(n.Name); !ok || listed.ID != n.ID {
 		return stageUnreachable, nil
 	}
 	return m.advance(ctx, n)

@@ -143,7 +143,7 @@ func (c *fakeCluster) edit(change func(*layout.Region)) {
 }
 
 func (c *fakeCluster) manager() *Manager {
-	return &Manager{Dir: c.dir, File: c.file(), Cluster: c, Network: c.network, Logf: c.logf}
+	return &Manager{Dir: c.dir, Layout: c.file(), Cluster: c, Network: c.network, Logf: c.logf}
 }
 
 func (c *fakeCluster) logf(format string, args ...any) {

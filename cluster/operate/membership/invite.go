@@ -32,7 +32,7 @@ func (m *Manager) Invite(
 	if err != nil {
 		return Addition{}, err
 	}
-	token := trust.NewToken(net.JoinHostPort(PeersHost(m.File), strconv.Itoa(region.Port+layout.InternalOffset)))
+	token := trust.NewToken(net.JoinHostPort(PeersHost(m.Layout), strconv.Itoa(region.Port+layout.InternalOffset)))
 	type reply struct {
 		JoinResponse
 		err error

@@ -482,7 +482,7 @@ func TestNodeOfAnotherMachineDoesNotStart(t *testing.T) {
 func TestWrongRegionKeepsNode(t *testing.T) {
 	inCluster(t, "1 2@"+machineA, func(t *testing.T, c *fakeCluster) {
 		m := c.manager()
-		m.File.Regions = append(m.File.Regions, layout.Region{Name: "eu-west-1", Bootstrapped: true})
+		m.Layout.Regions = append(m.Layout.Regions, layout.Region{Name: "eu-west-1", Bootstrapped: true})
 		resp, err := m.HandleJoin(t.Context(), JoinRequest{Region: "eu-west-1", Host: machineA, ExistingID: "id-2"})
 		if err != nil || resp.Node != nodeName(2) || len(resp.Files) > 0 {
 			t.Errorf("got node %q with %d files: %v", resp.Node, len(resp.Files), err)

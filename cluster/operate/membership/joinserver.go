@@ -106,7 +106,7 @@ type JoinResponse struct {
 func (m *Manager) packNode(n layout.Node, attempt string) (resp JoinResponse, err error) {
 	resp.Node = n.Name
 	// The shared files include the key for STS session tokens. Create it if no local node has done so.
-	if _, err := keyring.OpenSessions(m.Dir.SessionKey(), m.File.ID, rand.Reader); err != nil {
+	if _, err := keyring.OpenSessions(m.Dir.SessionKey(), m.Layout.ID, rand.Reader); err != nil {
 		return resp, err
 	}
 	if resp.Files, err = m.Dir.Shared(); err != nil {
@@ -130,7 +130,7 @@ func (m *Manager) packNode(n layout.Node, attempt string) (resp JoinResponse, er
 		resp.Files[path.Join(n.Name, filepath.Base(file))] = text
 	}
 	// Issue the node's certificate, and the client certificate that it presents to external key stores (XKS).
-	issuer, err := trust.Load(m.Dir, m.File, trust.Name{Role: trust.Operator})
+	issuer, err := trust.Load(m.Dir, m.Layout, trust.Name{Role: trust.Operator})
 	if err != nil {
 		return resp, err
 	}
@@ -186,7 +186,7 @@ func (m *Manager) ServeJoins(
 	if err != nil {
 		return nil, err
 	}
-	listener, err := network.Or(m.Network).Listen(layout.Bind(net.JoinHostPort(PeersHost(m.File), port)))
+	listener, err := network.Or(m.Network).Listen(layout.Bind(net.JoinHostPort(PeersHost(m.Layout), port)))
 	if err != nil {
 		return nil, err
 	}
@@ -247,12 +247,12 @@ func joinHandler(token trust.Token, handle func(JoinRequest) (JoinResponse, erro
 // HandleJoin fails instead of waiting for the Region's lock, so that it never delays a recovery; the machine
 // retries.
 func (m *Manager) HandleJoin(ctx context.Context, req JoinRequest) (resp JoinResponse, err error) {
-	if err := req.checkCoordinator(m.File); err != nil {
+	if err := req.checkCoordinator(m.Layout); err != nil {
 		m.Logf("warning: the machine %s keeps its node and does not join: %v. "+
 			"If this host lost its data directory, put it back or restore the backups", req.Host, err)
 		return resp, err
 	}
-	region, ok := m.File.Region(req.Region)
+	region, ok := m.Layout.Region(req.Region)
 	if !ok {
 		return resp, fmt.Errorf("the cluster has no Region %.80q: choose one with --region", req.Region)
 	}
@@ -261,8 +261,8 @@ func (m *Manager) HandleJoin(ctx context.Context, req JoinRequest) (resp JoinRes
 		if err != nil {
 			return resp, err
 		}
-		for _, name := range m.File.Nodes() { // of all Regions, because the machine may have named the wrong one
-			if n, _ := m.File.Node(name); n.ID == req.ExistingID {
+		for _, name := range m.Layout.Nodes() { // of all Regions, because the machine may have named the wrong one
+			if n, _ := m.Layout.Node(name); n.ID == req.ExistingID {
 				return JoinResponse{Node: name}, nil
 			}
 		}
@@ -286,7 +286,7 @@ func (m *Manager) HandleJoin(ctx context.Context, req JoinRequest) (resp JoinRes
 		return resp, err
 	}
 	defer unlock()
-	region, _ = m.File.Region(req.Region) // locking has reloaded m.File
+	region, _ = m.Layout.Region(req.Region) // locking has reloaded m.File
 	n, err := m.assignNode(ctx, region, req)
 	if err != nil {
 		return resp, err
@@ -306,7 +306,7 @@ func (m *Manager) regionAfterRecovery(region *layout.Region) (*layout.Region, er
 		return nil, err
 	}
 	unlock()
-	reloaded, _ := m.File.Region(region.Name)
+	reloaded, _ := m.Layout.Region(region.Name)
 	return reloaded, nil
 }
 

@@ -60,14 +60,14 @@ func (m *Manager) tryLockRegion(name string) (unlock func(), err error) {
 		f.Close()
 		return nil, err
 	}
-	m.File = file
+	m.Layout = file
 	return func() { f.Close() }, nil
 }
 
 // lockNode validates a node name, locks the node's Region, and returns the node's current entry in
 // cluster.json. verb names the command in error messages.
 func (m *Manager) lockNode(ctx context.Context, name, verb string) (n layout.Node, unlock func(), err error) {
-	if _, ok := m.File.Node(name); !ok {
+	if _, ok := m.Layout.Node(name); !ok {
 		if err := m.client().Check(name); err != nil {
 			return n, nil, err
 		}
@@ -77,7 +77,7 @@ func (m *Manager) lockNode(ctx context.Context, name, verb string) (n layout.Nod
 	if unlock, err = m.LockRegion(ctx, layout.RegionOf(name)); err != nil {
 		return n, nil, err
 	}
-	listed, ok := m.File.Node(name)
+	listed, ok := m.Layout.Node(name)
 	if !ok {
 		unlock()
 		return n, nil, fmt.Errorf("node %s was just removed by another command", name)

@@ -46,9 +46,9 @@ type Cluster interface {
 // gets its own Manager, and the Region's lock serializes those that conflict.
 type Manager struct {
 	Dir layout.Dir // the cluster's data directory
-	// File is this operation's read-only snapshot of cluster.json. The Manager replaces it when it
+	// Layout is this operation's read-only snapshot of cluster.json. The Manager replaces it when it
 	// locks a Region and after each of its own updates.
-	File    *layout.Cluster
+	Layout  *layout.Cluster
 	Cluster Cluster
 	Network network.Network                  // nil means TCP
 	Logf    func(format string, args ...any) // reports progress to the operator
@@ -59,7 +59,7 @@ type Manager struct {
 // even with an error. They hold the Region's lock during both calls.
 type Trace func(name string) (end func())
 
-func (m *Manager) traceChange(name string) (end func()) {
+func (m *Manager) notifyChange(name string) (end func()) {
 	if m.Trace == nil {
 		return func() {}
 	}
@@ -67,7 +67,7 @@ func (m *Manager) traceChange(name string) (end func()) {
 }
 
 func (m *Manager) client() *client.Client {
-	return &client.Client{Dir: m.Dir, Layout: m.File, Note: m.Logf, Network: m.Network}
+	return &client.Client{Dir: m.Dir, Layout: m.Layout, Note: m.Logf, Network: m.Network}
 }
 
 func (m *Manager) node(name string) process.Role { return process.Node(m.Dir, name) }
@@ -84,7 +84,7 @@ func (m *Manager) UpdateRegion(name string, change func(*layout.Region)) error {
 		return m.recordRemoved(before, region.Nodes)
 	})
 	if err == nil {
-		m.File = file
+		m.Layout = file
 	}
 	return err
 }
@@ -96,7 +96,7 @@ func (m *Manager) members(
 ) (leader *adminapi.Client, list []adminapi.Member, err error) {
 	ctx, cancel := context.WithTimeout(ctx, leaderTimeout)
 	defer cancel()
-	r, _ := m.File.Region(region)
+	r, _ := m.Layout.Region(region)
 	for {
 		leader, err = m.client().Leader(ctx, r)
 		if err == nil {

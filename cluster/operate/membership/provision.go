@@ -24,14 +24,14 @@ import (
 func (m *Manager) provisionNew(
 	ctx context.Context, place string, readReplica bool, host string,
 ) (n layout.Node, err error) {
-	region, _ := m.File.Region(layout.RegionOf(place))
+	region, _ := m.Layout.Region(layout.RegionOf(place))
 	number := m.newNumber(place)
 	if number > layout.MaxNodes {
 		return n, fmt.Errorf("%s already has the maximum of %d nodes", region.Name, layout.MaxNodes)
 	}
-	n = PlanNode(m.File, region, number, host)
+	n = PlanNode(m.Layout, region, number, host)
 	n.ReadReplica = readReplica
-	if old, taken := m.File.Node(n.Name); taken {
+	if old, taken := m.Layout.Node(n.Name); taken {
 		role := ""
 		if old.ReadReplica {
 			role = " as a read replica"
@@ -51,7 +51,7 @@ func (m *Manager) newNumber(place string) int {
 	if number := layout.NodeNumber(place); number != 0 {
 		return number
 	}
-	region, _ := m.File.Region(layout.RegionOf(place))
+	region, _ := m.Layout.Region(layout.RegionOf(place))
 	number := 1
 	for slices.Contains(region.Names(), layout.NodeName(region.Name, number)) {
 		number++
@@ -77,12 +77,12 @@ func (m *Manager) provision(ctx context.Context, n layout.Node) (placed layout.N
 	if err := m.checkBootstrapped(ctx, n); err != nil {
 		return n, "", err
 	}
-	region, _ := m.File.Region(layout.RegionOf(n.Name))
+	region, _ := m.Layout.Region(layout.RegionOf(n.Name))
 	source, ring, err := m.findRing(region, n.Name)
 	if err != nil {
 		return n, "", err
 	}
-	lock, err := datadir.RootLock(m.File)
+	lock, err := datadir.RootLock(m.Layout)
 	if err != nil {
 		return n, "", err
 	}
@@ -137,7 +137,7 @@ func insertNode(region *layout.Region, n layout.Node) {
 // started. Each node bootstraps Raft with the members in cluster.json at its first start, and that
 // initial configuration must be the same on all nodes.
 func (m *Manager) checkBootstrapped(ctx context.Context, except layout.Node) error {
-	region, _ := m.File.Region(layout.RegionOf(except.Name))
+	region, _ := m.Layout.Region(layout.RegionOf(except.Name))
 	if region.Bootstrapped {
 		return nil
 	}
@@ -161,7 +161,7 @@ func (m *Manager) stageNodeDir(n layout.Node) (temp string, err error) {
 	}
 	f := layout.NodeFile{
 		Format:    layout.Format,
-		ClusterID: m.File.ID,
+		ClusterID: m.Layout.ID,
 		Region:    layout.RegionOf(n.Name),
 		Name:      n.Name,
 		ID:        n.ID,
@@ -190,7 +190,7 @@ func (m *Manager) copyRing(ctx context.Context, source, n layout.Node, lock *key
 // would otherwise take the missing records for tampering, for as long as the old directory exists.
 func (m *Manager) recordStaleAuditEnd(n layout.Node, ring *keyring.Ring) {
 	dir := m.Dir.Node(n.Name)
-	if !datadir.Exists(dir.Audit()) || survivor.CheckWatermark(m.Dir, m.File, n) == nil {
+	if !datadir.Exists(dir.Audit()) || survivor.CheckWatermark(m.Dir, m.Layout, n) == nil {
 		return
 	}
 	if err := client.RecordAuditEnd(dir, ring); err != nil { // a failed disk must not stop the replacement

@@ -35,10 +35,10 @@ func (m *Manager) Remove(ctx context.Context, name string, deleteDir bool) (resu
 		return result, err
 	}
 	defer unlock()
-	endTrace := m.traceChange(name)
+	endTrace := m.notifyChange(name)
 	defer endTrace()
 
-	if region, _ := m.File.Region(layout.RegionOf(name)); !n.ReadReplica && len(region.Voters()) == 1 {
+	if region, _ := m.Layout.Region(layout.RegionOf(name)); !n.ReadReplica && len(region.Voters()) == 1 {
 		return result, fmt.Errorf("cannot remove node %s: it is the only voter of %s, and 0 voters would be left",
 			name, region.Name)
 	}
@@ -60,7 +60,7 @@ func (m *Manager) Remove(ctx context.Context, name string, deleteDir bool) (resu
 
 // awaited reports whether the node name is reserved for a remote machine that has not joined yet.
 func (m *Manager) awaited(name string) bool {
-	r, ok := m.File.Region(layout.RegionOf(name))
+	r, ok := m.Layout.Region(layout.RegionOf(name))
 	return ok && slices.ContainsFunc(r.Awaited, func(slot layout.Awaited) bool { return slot.Name == name })
 }
 

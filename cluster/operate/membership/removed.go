@@ -39,10 +39,10 @@ func (m *Manager) recordRemoved(before, after []layout.Node) error {
 
 // checkRemoved returns a foreignError if a machine's unlisted node is of this cluster, but was not removed from it.
 func (m *Manager) checkRemoved(req JoinRequest) error {
-	if req.ClusterID != m.File.ID { // see JoinRequest.checkCoordinator
+	if req.ClusterID != m.Layout.ID { // see JoinRequest.checkCoordinator
 		return nil
 	}
-	r, ok := m.File.Region(req.Region)
+	r, ok := m.Layout.Region(req.Region)
 	predatesRecovery := ok && req.Life != 0 && req.Life < r.Life
 	if predatesRecovery { // a recovery drops every remote node
 		return nil

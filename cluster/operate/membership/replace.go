@@ -26,10 +26,10 @@ func (m *Manager) Replace(ctx context.Context, name string, force bool) (result 
 		return result, err
 	}
 	defer unlock()
-	endTrace := m.traceChange(name)
+	endTrace := m.notifyChange(name)
 	defer endTrace()
 
-	region, _ := m.File.Region(layout.RegionOf(name))
+	region, _ := m.Layout.Region(layout.RegionOf(name))
 	switch {
 	case n.Remote:
 		return result, fmt.Errorf("%w: node %s runs on another machine, which gets a new node when it joins "+

@@ -32,7 +32,7 @@ func (m *Manager) findRing(region *layout.Region, except string) (layout.Node, *
 			continue
 		}
 		public := ring.Public()
-		sameOwner := ring.ClusterID() == m.File.ID && ring.Region() == region.Name
+		sameOwner := ring.ClusterID() == m.Layout.ID && ring.Region() == region.Name
 		sameKeys := bytes.Equal(public.Signing, region.SigningKey) && public.NKey == region.NKey
 		if !sameOwner || !sameKeys {
 			reasons = fmt.Errorf("the key ring of node %s does not match the public keys of %s in cluster.json",

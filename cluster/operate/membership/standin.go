@@ -37,7 +37,7 @@ func AddStandIn(c *layout.Cluster, r *layout.Region) {
 // removeStandIn removes a Region's temporary stand-in node once all awaited machines have joined.
 // It does nothing if the Region is not ready for that or is locked; the supervisor retries.
 func (m *Manager) removeStandIn(ctx context.Context, region string) error {
-	r, _ := m.File.Region(region)
+	r, _ := m.Layout.Region(region)
 	if r.StandIn == "" || len(r.Awaited) > 0 || !m.standInRedundant(ctx, r) {
 		return nil
 	}
@@ -46,11 +46,11 @@ func (m *Manager) removeStandIn(ctx context.Context, region string) error {
 		return nil
 	}
 	defer unlock()
-	r, _ = m.File.Region(region)
+	r, _ = m.Layout.Region(region)
 	if len(r.Awaited) > 0 {
 		return nil
 	}
-	if n, ok := m.File.Node(r.StandIn); ok {
+	if n, ok := m.Layout.Node(r.StandIn); ok {
 		if err := m.evict(ctx, *n); err != nil {
 			return err
 		}

@@ -160,7 +160,7 @@ func TestStandInStaysWhileItIsNeeded(t *testing.T) {
 		{"another command is running", "1 2", func(c *fakeCluster, _ *Manager) { c.t.Cleanup(c.lock()) }},
 		{"a machine has not joined", "1 2", func(c *fakeCluster, m *Manager) {
 			c.edit(awaiting(3))
-			m.File = c.file()
+			m.Layout = c.file()
 		}},
 		{"a recovery has just reserved a node", "1 2", func(c *fakeCluster, _ *Manager) { c.edit(awaiting(3)) }},
 	} {

@@ -101,7 +101,7 @@ func (lc *liveCluster) Key(
 		return nil, nil, err
 	}
 	name.Account = account
-	return lc.Client.KeyStates(ctx, nil, name, adminapi.Point{AtMillis: atMillis})
+	return lc.Client.KeyStates(ctx, nil, name, adminapi.KeyQuery{AtMillis: atMillis})
 }
 
 // Call sends a KMS request as an account's root, even if the access key "test" is disabled.
@@ -116,8 +116,8 @@ func (lc *liveCluster) Try(ctx context.Context, t *page.Try) (*page.Exchange, er
 	if _, err := lc.Region(t.Region); err != nil {
 		return nil, err
 	}
-	key := aws.Credentials{AccessKeyID: t.Key, SecretAccessKey: t.Secret}
-	if t.Key == "" {
+	key := aws.Credentials{AccessKeyID: t.AccessKey, SecretAccessKey: t.Secret}
+	if t.AccessKey == "" {
 		if err := lc.NeedDevelopmentKeys("The console"); err != nil {
 			return nil, fmt.Errorf("%w. Enter another access key", err)
 		}

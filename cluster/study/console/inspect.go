@@ -416,7 +416,7 @@ func getKey(r inspectRequest) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	at := adminapi.Point{Grants: true}
+	at := adminapi.KeyQuery{Grants: true}
 	var exact adminapi.KeyState
 	if r.query.Get("entry") != "" {
 		exact, at.AtMillis, err = r.keyAtRecord(name)
@@ -447,7 +447,8 @@ func (r inspectRequest) keyAtRecord(name client.KeyName) (state adminapi.KeyStat
 	if err != nil {
 		return state, 0, err
 	}
-	states, _, err := r.cluster.KeyStates(r.Context(), []string{region}, name, adminapi.Point{Seq: seq, Grants: true})
+	query := adminapi.KeyQuery{Seq: seq, Grants: true}
+	states, _, err := r.cluster.KeyStates(r.Context(), []string{region}, name, query)
 	if err != nil {
 		return state, 0, err
 	}
@@ -475,7 +476,7 @@ func getState(r inspectRequest) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	var point adminapi.Point
+	var point adminapi.KeyQuery
 	if r.query.Has("seq") {
 		if point.Seq, err = r.seq(); err != nil {
 			return nil, err

@@ -32,7 +32,7 @@ const (
 type keySource interface {
 	eventSource
 	EveryKey(ctx context.Context, atMillis int64) iter.Seq2[adminapi.KeyListing, error]
-	Key(ctx context.Context, id string, at adminapi.Point) (adminapi.KeyState, error)
+	Key(ctx context.Context, id string, at adminapi.KeyQuery) (adminapi.KeyState, error)
 }
 
 // regionKeys mirrors the keys of one Region. It lists them once, and then follows the event log and
@@ -107,7 +107,7 @@ func (rk *regionKeys) changedKeys(events []adminapi.Event) (keys []client.KeyNam
 // reread updates the given keys.
 func (rk *regionKeys) reread(ctx context.Context, node keySource, keys []client.KeyName) error {
 	for _, key := range keys {
-		state, err := node.Key(ctx, key.ID, adminapi.Point{Account: key.Account})
+		state, err := node.Key(ctx, key.ID, adminapi.KeyQuery{Account: key.Account})
 		if err != nil {
 			return err
 		}

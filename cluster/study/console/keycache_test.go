@@ -29,7 +29,7 @@ func (s *countingSource) EveryKey(ctx context.Context, atMillis int64) iter.Seq2
 	return s.Client.EveryKey(ctx, atMillis)
 }
 
-func (s *countingSource) Key(ctx context.Context, id string, at adminapi.Point) (adminapi.KeyState, error) {
+func (s *countingSource) Key(ctx context.Context, id string, at adminapi.KeyQuery) (adminapi.KeyState, error) {
 	s.reads++
 	if at.Account == "" {
 		return adminapi.KeyState{}, fmt.Errorf("reading %s would visit every account", id)

@@ -77,10 +77,10 @@ func (c consoleCluster) Progress() []string { return nil }
 // Try signs and sends a KMS request entered in the console. The simulated node verifies the
 // signature.
 func (c consoleCluster) Try(ctx context.Context, t *page.Try) (*page.Exchange, error) {
-	if t.Key == "" {
-		t.Key, t.Secret = cmp.Or(t.Account, sigv4.DevelopmentAccessKeyID), sigv4.DevelopmentSecret
+	if t.AccessKey == "" {
+		t.AccessKey, t.Secret = cmp.Or(t.Account, sigv4.DevelopmentAccessKeyID), sigv4.DevelopmentSecret
 	}
-	signer := &sigv4.Signer{AccessKeyID: t.Key, Secret: t.Secret, Region: t.Region, Service: "kms"}
+	signer := &sigv4.Signer{AccessKeyID: t.AccessKey, Secret: t.Secret, Region: t.Region, Service: "kms"}
 	r, err := c.Signed(ctx, signer, t.Call, t.Input, "User-Agent", "meridian-console")
 	if err != nil {
 		return nil, err

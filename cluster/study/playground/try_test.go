@@ -42,7 +42,7 @@ func TestTry(t *testing.T) {
 			t.Errorf("request:\n%s\n\nresponse:\n%s", decrypted.Request, decrypted.Response)
 		}
 
-		decrypt.Key, decrypt.Secret = "111122223333", "guessed"
+		decrypt.AccessKey, decrypt.Secret = "111122223333", "guessed"
 		if got := v.try(decrypt); !strings.Contains(got.Response, "InvalidSignatureException") {
 			t.Errorf("with a wrong secret: %s", got.Response)
 		}

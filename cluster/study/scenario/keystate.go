@@ -20,7 +20,7 @@ type keyStateSource interface {
 	// KeyStates returns the state of every multi-Region key in each reachable Region.
 	KeyStates(ctx context.Context) ([]adminapi.KeyState, error)
 	// Authorize has a Region authorize a request without running it.
-	Authorize(ctx context.Context, region string, q adminapi.AuthQuery) (adminapi.ExplainResponse, error)
+	Authorize(ctx context.Context, region string, q adminapi.Question) (adminapi.ExplainResponse, error)
 }
 
 // keyStates returns each reachable Region's internal state for the key in the named variable.

@@ -199,7 +199,7 @@ func TestRaftTailIsBoundedAndHasNoPayload(t *testing.T) {
 		}
 		got := tail.Entries[0]
 		want := adminapi.RaftEntry{
-			Index: got.Index, Term: got.Term, Kind: "record", Operations: []string{"CreateKey"}, Request: "CreateKey", Commands: 1,
+			Index: got.Index, Term: got.Term, Kind: "record", Operations: []string{"CreateKey"}, KMSOperation: "CreateKey", Commands: 1,
 			Keys: 1, Key: got.Key,
 		}
 		if !strings.HasPrefix(got.Key, "mrk-") {

@@ -241,8 +241,8 @@ func (t *togetherAction) authorizer(ctx context.Context, k *startingKey, fail fu
 }
 
 // accessQuery returns a query whether the block's caller may make c, in its own Region or its target.
-func (t *togetherAction) accessQuery(k *startingKey, c modelcheck.Call, in string, primary bool) adminapi.AuthQuery {
-	q := adminapi.AuthQuery{Principal: t.caller, Action: "kms:" + c.Operation, Key: k.id}
+func (t *togetherAction) accessQuery(k *startingKey, c modelcheck.Call, in string, primary bool) adminapi.Question {
+	q := adminapi.Question{Principal: t.caller, Action: "kms:" + c.Operation, Key: k.id}
 	if !isRole(t.caller) {
 		q.Principal = "arn:" + arn.PartitionOf(in) + ":iam::" + k.Account + ":root"
 	}

@@ -86,8 +86,8 @@ func logFailovers(t *testing.T, what string, took []time.Duration) {
 	slices.Sort(took)
 	median, worst := took[len(took)/2], took[len(took)-1]
 	t.Logf("%d leaders %s: median %s, worst %s; of the election time-out of %s that is %.1f and %.1f", len(took), what,
-		median.Round(time.Millisecond), worst.Round(time.Millisecond), raftlog.DefaultElection,
-		median.Seconds()/raftlog.DefaultElection.Seconds(), worst.Seconds()/raftlog.DefaultElection.Seconds())
+		median.Round(time.Millisecond), worst.Round(time.Millisecond), raftlog.DefaultElectionTimeout,
+		median.Seconds()/raftlog.DefaultElectionTimeout.Seconds(), worst.Seconds()/raftlog.DefaultElectionTimeout.Seconds())
 }
 
 // awaitHealthyLeader waits until all nodes of us-east-1 are ready and returns the leader's status.

@@ -31,7 +31,7 @@ func TestKeyHistoryAcrossPartition(t *testing.T) {
 		ctx, us := t.Context(), c.KMS(east)
 		name := client.KeyName{ID: us.Make(true)}
 		us.Replicate(name.ID, c.KMS(west))
-		states := func(at adminapi.Point, regions ...string) view.Comparison {
+		states := func(at adminapi.KeyQuery, regions ...string) view.Comparison {
 			t.Helper()
 			all, silent, err := c.Client().KeyStates(ctx, regions, name, at)
 			if err != nil || len(silent) > 0 {
@@ -40,14 +40,14 @@ func TestKeyHistoryAcrossPartition(t *testing.T) {
 			return view.CompareRegions(all)
 		}
 		c.Verify()
-		if quiet := states(adminapi.Point{}, east, west); len(quiet.Behind)+len(quiet.Violations)+quiet.Differing(view.Shared) > 0 {
+		if quiet := states(adminapi.KeyQuery{}, east, west); len(quiet.Behind)+len(quiet.Violations)+quiet.Differing(view.Shared) > 0 {
 			t.Errorf("Regions differ after convergence: %+v", quiet)
 		}
 
 		kmstest.OK(t, c.AddFaults(ctx, fault.Rule{Kind: fault.Partition, A: east, B: west}))
 		_, err := us.RotateKeyOnDemand(ctx, &kms.RotateKeyOnDemandInput{KeyId: &name.ID})
 		kmstest.OK(t, err)
-		partitioned := states(adminapi.Point{}, east, west)
+		partitioned := states(adminapi.KeyQuery{}, east, west)
 		if len(partitioned.Behind) != 1 {
 			t.Fatalf("Regions behind during the partition = %+v, want exactly 1", partitioned.Behind)
 		}
@@ -90,7 +90,7 @@ func TestKeyHistoryAcrossPartition(t *testing.T) {
 		c.Verify()
 
 		for _, then := range partitioned.States { // point-in-time queries return the states seen during the partition
-			if now := states(adminapi.Point{Seq: then.Seq}, then.Region).States[0]; now.Shared.Version != then.Shared.Version || now.Own.State != then.Own.State {
+			if now := states(adminapi.KeyQuery{Seq: then.Seq}, then.Region).States[0]; now.Shared.Version != then.Shared.Version || now.Own.State != then.Own.State {
 				t.Errorf("%s at record %d: got %+v, want %+v", then.Region, then.Seq, now.Shared, then.Shared)
 			}
 		}

@@ -183,7 +183,7 @@ func inspect(ctx context.Context, in controlapi.Inspector, id string) string {
 	var out strings.Builder
 	key, err := in.FindKey(ctx, "", id, nil)
 	fmt.Fprintln(&out, key, err)
-	states, err := in.KeyStates(ctx, nil, key, adminapi.Point{})
+	states, err := in.KeyStates(ctx, nil, key, adminapi.KeyQuery{})
 	fmt.Fprintln(&out, len(states.States), states.Unreachable, err)
 	states, err = in.Keys(ctx, controlapi.KeyQuery{})
 	fmt.Fprintln(&out, len(states.States), states.Unreachable, err)

@@ -307,7 +307,7 @@ func (r *lastingRun) stateOf(name, key string) adminapi.OwnState {
 	kmstest.OK(r.t, err)
 	leader, err := r.Client().Leader(r.t.Context(), region)
 	kmstest.OK(r.t, err)
-	state, err := leader.Key(r.t.Context(), key, adminapi.Point{})
+	state, err := leader.Key(r.t.Context(), key, adminapi.KeyQuery{})
 	kmstest.OK(r.t, err)
 	if state.Own == nil {
 		return adminapi.OwnState{}

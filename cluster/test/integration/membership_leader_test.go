@@ -123,7 +123,7 @@ func (c *realCluster) wantUnlocked() {
 // manager returns a Manager that can change the Raft group, but neither cluster.json nor processes.
 func (c *realCluster) manager() *membership.Manager {
 	return &membership.Manager{
-		Dir: c.Dir, File: c.file(), Cluster: readOnly{dir: c.Dir}, Network: c.Program.Network, Logf: c.note,
+		Dir: c.Dir, Layout: c.file(), Cluster: readOnly{dir: c.Dir}, Network: c.Program.Network, Logf: c.note,
 	}
 }
 

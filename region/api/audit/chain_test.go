@@ -100,12 +100,12 @@ func TestCheckDetectsTampering(t *testing.T) {
 // TestHeadCoversOnlySyncedRecords checks that Head advances only on Sync, including across
 // rotations.
 func TestHeadCoversOnlySyncedRecords(t *testing.T) {
-	l := open(t, func(c *Config) { c.MaxFile, c.MaxFiles = 4000, 1000 })
+	l := open(t, func(c *Config) { c.MaxFileBytes, c.MaxFiles = 4000, 1000 })
 	if err := l.Sync(); err != nil || l.Head() != (Head{}) {
 		t.Errorf("of an empty log: %+v, %v", l.Head(), err)
 	}
 	for i := range 50 {
-		l.Record(numbered(i))
+		l.Record(callWithID(i))
 	}
 	if l.Head() != (Head{}) {
 		t.Errorf("Head before Sync = %+v, want zero", l.Head())
@@ -142,9 +142,9 @@ func TestCheckDetectsMissingOldestRecords(t *testing.T) {
 		"oldest file":                func(path string, _ []byte) error { return os.Remove(path) },
 	}
 	synctest.Test(t, func(t *testing.T) {
-		l := open(t, func(c *Config) { c.MaxFile, c.MaxFiles = 4000, 3 })
+		l := open(t, func(c *Config) { c.MaxFileBytes, c.MaxFiles = 4000, 3 })
 		for i := range 40 {
-			l.Record(numbered(i))
+			l.Record(callWithID(i))
 			time.Sleep(time.Second)
 			files, _ := fileNumbers(l.config.Dir)
 			for name, remove := range removals {

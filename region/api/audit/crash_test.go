@@ -21,7 +21,7 @@ func copyOf(t *testing.T, l *Log) string {
 // restart opens the log in dir, records one request, closes the log, and returns all its records.
 func restart(t *testing.T, dir string) (names []string, records []*Record) {
 	l := open(t, func(c *Config) { c.Dir = dir })
-	l.Record(numbered(2))
+	l.Record(callWithID(2))
 	l.Close()
 	if result, err := Check(dir, nil); err != nil || len(result.Problems) > 0 {
 		t.Errorf("broken hash chain: %v, %v", result.Problems, err)
@@ -38,7 +38,7 @@ func restart(t *testing.T, dir string) (names []string, records []*Record) {
 func TestCrashIsRecordedOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := open(t, func(*Config) {})
-		call := numbered(1)
+		call := callWithID(1)
 		call.At = 1234
 		l.Record(call)
 		time.Sleep(time.Second)
@@ -75,7 +75,7 @@ func TestFlushSyncsQueuedRecords(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := open(t, func(c *Config) { c.Queue = 2 })
 		for i := range 4 { // overflows the queue
-			l.Record(numbered(i))
+			l.Record(callWithID(i))
 		}
 		if err := l.Flush(); err != nil {
 			t.Fatal(err)

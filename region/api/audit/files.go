@@ -70,7 +70,7 @@ func openFiles(c *Config) (*files, error) {
 	if err != nil {
 		return nil, err
 	}
-	f := &files{dir: c.Dir, maxFiles: c.MaxFiles, maxSize: c.MaxFile, logger: c.Logger, number: 1}
+	f := &files{dir: c.Dir, maxFiles: c.MaxFiles, maxSize: c.MaxFileBytes, logger: c.Logger, number: 1}
 	if len(existing) > 0 {
 		f.number = existing[len(existing)-1]
 	}

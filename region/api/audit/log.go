@@ -37,15 +37,15 @@ type Config struct {
 	// Logger receives write errors. If nil, they are discarded.
 	Logger *slog.Logger
 
-	MaxFile   int64 // maximum file size in bytes; 0 means DefaultMaxFile
-	MaxFiles  int   // number of files to retain; 0 means DefaultMaxFiles
-	Queue     int   // maximum number of queued requests; 0 means DefaultQueue
-	MaxQueued int64 // maximum bytes of queued requests; 0 means DefaultMaxQueued
+	MaxFileBytes int64 // maximum file size in bytes; 0 means DefaultMaxFile
+	MaxFiles     int   // number of files to retain; 0 means DefaultMaxFiles
+	Queue        int   // maximum number of queued requests; 0 means DefaultQueue
+	MaxQueued    int64 // maximum bytes of queued requests; 0 means DefaultMaxQueued
 }
 
 func (c *Config) setDefaults() {
-	if c.MaxFile == 0 {
-		c.MaxFile = DefaultMaxFile
+	if c.MaxFileBytes == 0 {
+		c.MaxFileBytes = DefaultMaxFile
 	}
 	if c.MaxFiles == 0 {
 		c.MaxFiles = DefaultMaxFiles
@@ -231,7 +231,7 @@ func (l *Log) write(files *files) {
 	r := newRecorder(&l.config)
 	var batch []byte
 	// Files are rotated only between batches, so keep a batch well below the size of a file.
-	batchLimit := int(min(maxBatch, l.config.MaxFile/4))
+	batchLimit := int(min(maxBatch, l.config.MaxFileBytes/4))
 	for first := range l.queue {
 		time.Sleep(batchDelay) // let more records queue up
 		r.end = files.chain()  // continue the hash chain from what was written, since the last write may have failed

@@ -25,7 +25,7 @@ func open(t testing.TB, change func(*Config)) *Log {
 	return l
 }
 
-func numbered(n int) Call {
+func callWithID(n int) Call {
 	call := callOf(user())
 	call.RequestID = fmt.Sprint(n)
 	return Call{Operation: operation("ListKeys"), Call: call, Input: &kmsapi.ListKeysRequest{}}
@@ -44,13 +44,13 @@ func read(t testing.TB, r *Reader) (records []*Record) {
 
 // TestReaderSeesEachRecordOnce tails a log through many rotations, then rereads it from the start.
 func TestReaderSeesEachRecordOnce(t *testing.T) {
-	l := open(t, func(c *Config) { c.MaxFile, c.MaxFiles = 4000, 1000 })
+	l := open(t, func(c *Config) { c.MaxFileBytes, c.MaxFiles = 4000, 1000 })
 	const calls = 300
 	follower := NewReader(l.config.Dir)
 	defer follower.Close()
 	var seen []*Record
 	for i := range calls {
-		l.Record(numbered(i))
+		l.Record(callWithID(i))
 		if i%7 == 0 {
 			seen = append(seen, read(t, follower)...)
 		}
@@ -75,9 +75,9 @@ func TestReaderSeesEachRecordOnce(t *testing.T) {
 }
 
 func TestRotationDeletesOldFiles(t *testing.T) {
-	l := open(t, func(c *Config) { c.MaxFile, c.MaxFiles = 2000, 3 })
+	l := open(t, func(c *Config) { c.MaxFileBytes, c.MaxFiles = 2000, 3 })
 	for i := range 100 {
-		l.Record(numbered(i))
+		l.Record(callWithID(i))
 	}
 	l.Close()
 	files, _ := fileNumbers(l.config.Dir)
@@ -111,10 +111,10 @@ func TestLossIsRecorded(t *testing.T) {
 			return newID()
 		}
 	})
-	l.Record(numbered(0))
+	l.Record(callWithID(0))
 	<-reached // the writer has dequeued the first request
 	for i := range 10 {
-		l.Record(numbered(1 + i)) // the test would deadlock if Note blocked
+		l.Record(callWithID(1 + i)) // the test would deadlock if Note blocked
 	}
 	if l.Lost() != 6 {
 		t.Errorf("%d lost, want 6: four have room", l.Lost())
@@ -140,7 +140,7 @@ func TestLossIsRecorded(t *testing.T) {
 // TestQueueMemoryIsBounded checks that a request larger than MaxQueued is dropped.
 func TestQueueMemoryIsBounded(t *testing.T) {
 	l := open(t, func(c *Config) { c.MaxQueued = 1 << 20 })
-	c := numbered(1)
+	c := callWithID(1)
 	c.Call.Raw.Body = make([]byte, 1<<20)
 	l.Record(c)
 	if l.Lost() != 1 {
@@ -156,14 +156,14 @@ func TestResumeAfterTornWrite(t *testing.T) {
 		t.Fatal(err)
 	}
 	l := open(t, func(c *Config) { c.Dir = dir })
-	l.Record(numbered(1))
+	l.Record(callWithID(1))
 	l.Close()
 	r := NewReader(dir)
 	defer r.Close()
 	if records := read(t, r); len(records) != 1 || records[0].Event.RequestID != "1" {
 		t.Errorf("%d records", len(records))
 	}
-	l.Record(numbered(2)) // Note after Close must not panic
+	l.Record(callWithID(2)) // Note after Close must not panic
 	if l.Lost() != 1 {
 		t.Error("a call after Close is not counted")
 	}
@@ -212,11 +212,11 @@ func FuzzReader(f *testing.F) {
 func TestEncodingPanicLosesOneRecord(t *testing.T) {
 	var output strings.Builder
 	l := open(t, func(c *Config) { c.Logger = slog.New(slog.NewTextHandler(&output, nil)) })
-	l.Record(numbered(1))
-	broken := numbered(2)
+	l.Record(callWithID(1))
+	broken := callWithID(2)
 	broken.Input = (*kmsapi.ListKeysRequest)(nil) // a typed nil pointer makes the encoder panic
 	l.Record(broken)
-	l.Record(numbered(3))
+	l.Record(callWithID(3))
 	l.Close()
 	r := NewReader(l.config.Dir)
 	defer r.Close()

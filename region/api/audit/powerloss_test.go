@@ -43,7 +43,7 @@ func runAndKill(t *testing.T, dir string, records int) {
 		t.Fatal(err)
 	}
 	for i := range records {
-		l.Record(numbered(i))
+		l.Record(callWithID(i))
 	}
 	l.Close()
 	if err := os.WriteFile(filepath.Join(dir, openMarker), marker, 0o600); err != nil {
@@ -158,7 +158,7 @@ func TestCheckAcceptsRandomPowerLosses(t *testing.T) {
 		for seed := range uint64(20) {
 			r, dir := rand.New(rand.NewPCG(seed, 0)), t.TempDir()
 			for range 4 {
-				l := open(t, func(c *Config) { c.Dir, c.MaxFile, c.MaxFiles = dir, 16<<10, DefaultMaxFiles })
+				l := open(t, func(c *Config) { c.Dir, c.MaxFileBytes, c.MaxFiles = dir, 16<<10, DefaultMaxFiles })
 				before, _ := fileNumbers(dir)
 				info, err := os.Stat(filepath.Join(dir, fileName(slices.Max(before))))
 				if err != nil {
@@ -169,7 +169,7 @@ func TestCheckAcceptsRandomPowerLosses(t *testing.T) {
 					t.Fatal(err)
 				}
 				for i := range r.IntN(20) {
-					l.Record(numbered(i))
+					l.Record(callWithID(i))
 				}
 				l.Close()
 				after, _ := fileNumbers(dir)

@@ -46,7 +46,7 @@ func (l pipeListener) Close() error {
 	return nil
 }
 
-// TestSDKRetriesWhenOverloaded overloads one account's fair queue with 12 SDK clients. Some
+// TestSDKRetriesWhenOverloaded overloads one account's fair queue with 24 SDK clients. Some
 // requests must be throttled, and all must eventually succeed through the SDK's own retries.
 func TestSDKRetriesWhenOverloaded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -79,7 +79,9 @@ func TestSDKRetriesWhenOverloaded(t *testing.T) {
 		for range 24 {
 			c := kms.New(kms.Options{
 				Region: "eu-west-1", BaseEndpoint: aws.String("http://127.0.0.1"), HTTPClient: &http.Client{Transport: transport},
-				Credentials: credentials.NewStaticCredentialsProvider("111122223333", "test", ""), RetryMaxAttempts: 10,
+				Credentials: credentials.NewStaticCredentialsProvider("111122223333", "test", ""),
+				// The SDK's backoff is random. With this many attempts, it outlasts all other requests.
+				RetryMaxAttempts: 50,
 			})
 			all.Go(func() {
 				for range 2 {

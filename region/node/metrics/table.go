@@ -197,7 +197,7 @@ func perRegion() []metric[relay.Lag] {
 			func(l *relay.Lag) float64 { return float64(l.PendingKeys) }, "to"),
 		gauge("meridian_replication_awaited_keys",
 			"Pending keys whose updates were all sent and that are waiting for the peer Region's status.",
-			func(l *relay.Lag) float64 { return float64(l.AckedKeys) }, "to"),
+			func(l *relay.Lag) float64 { return float64(l.SaidKeys) }, "to"),
 		gauge("meridian_replication_delayed_keys",
 			"Pending keys delayed by a lag profile.",
 			func(l *relay.Lag) float64 { return float64(l.DelayedKeys) }, "to"),

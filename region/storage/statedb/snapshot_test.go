@@ -383,7 +383,10 @@ func FuzzRows(f *testing.F) {
 
 var _ eventlog.Snapshot = (*snapshot)(nil)
 
-var _ Domain = logtest.Counters{}
+var (
+	_ Domain        = logtest.Counters{}
+	_ MarkerSupport = logtest.Counters{}
+)
 
 // TestMark checks that a snapshot marker is accepted only by a store that descends from it, and
 // that creating one detects corrupt state.

@@ -86,7 +86,7 @@ func work(t *testing.T, dir string) {
 			debug.SetGCPercent(percent)
 		}
 		w = newSimulation(t, dir, job)
-		tuning.Lowered = job.Trial.Tuning.Limits
+		tuning.Overrides = job.Trial.Tuning.Limits
 		tuning.MessageDelay = w.messageDelay
 		result := w.play()
 		sum, decisions := seeded.Fingerprint() // hash and number of the scheduler's decisions

@@ -121,7 +121,7 @@ func (k *intactKeys) dropOrdinaryUpdates(ctx context.Context, round Round, leade
 func (k *intactKeys) fetch(ctx context.Context, leader *adminapi.Client, key regionalKey) {
 	ctx, cancel := context.WithTimeout(ctx, recoveryStallTimeout)
 	defer cancel()
-	state, err := leader.Key(ctx, key.ref.KeyID, adminapi.Point{Account: key.ref.Account})
+	state, err := leader.Key(ctx, key.ref.KeyID, adminapi.KeyQuery{Account: key.ref.Account})
 	if err == nil && state.Own != nil {
 		k.learn(key, &state)
 	}

@@ -36,7 +36,7 @@ func AwaitRecovery(ctx context.Context, regions []layout.Region, find FindLeader
 	}
 	isUnlisted := func(name string) bool { return !isListed(name) }
 	isBlocked := func(key relay.PendingKey) bool { return key.Idle || (key.To != "" && !isListed(key.To)) }
-	isBusy := func(l relay.Lag) bool { return isListed(l.To) && l.PendingKeys > l.DelayedKeys+l.AckedKeys }
+	isBusy := func(l relay.Lag) bool { return isListed(l.To) && l.PendingKeys > l.DelayedKeys+l.SaidKeys }
 
 	intact := newIntactKeys()
 	poll := func(ctx context.Context, previous Round) (Round, bool, error) {

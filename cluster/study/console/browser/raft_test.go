@@ -59,7 +59,7 @@ func reportedLog(t *testing.T, data layout.Dir, name string) (entries []drawnEnt
 		} else if e.Kind == "record" && e.Index <= tail.Applied {
 			stage = "applied"
 		}
-		entries = append(entries, drawnEntry{e.Index, e.Term, stage, e.Request})
+		entries = append(entries, drawnEntry{e.Index, e.Term, stage, e.KMSOperation})
 	}
 	return entries
 }
@@ -237,7 +237,7 @@ func TestFirstLessonUnderServe(t *testing.T) {
 // TestRaftPageDrawsUnusualLogs gives the page a response with states that take a cluster long to reach.
 func TestRaftPageDrawsUnusualLogs(t *testing.T) {
 	record := func(index uint64) admin.RaftEntry {
-		return admin.RaftEntry{Index: index, Term: 2, Kind: "record", Request: "CreateKey", Commands: 9}
+		return admin.RaftEntry{Index: index, Term: 2, Kind: "record", KMSOperation: "CreateKey", Commands: 9}
 	}
 	type log struct {
 		admin.RaftTail

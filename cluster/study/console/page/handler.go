@@ -59,7 +59,7 @@ type Cluster interface {
 	// Explain evaluates whether a principal is authorized for a request.
 	Try(context.Context, *Try) (*Exchange, error)
 	Records(ctx context.Context, request string, show func(*audit.Record) error) error
-	Explain(ctx context.Context, region string, q adminapi.AuthQuery) (adminapi.ExplainResponse, error)
+	Explain(ctx context.Context, region string, q adminapi.Question) (adminapi.ExplainResponse, error)
 
 	// Offers lists the built-in scenarios. OpenBackend returns a backend for a scenario, or the reason why it cannot
 	// start now.
@@ -223,7 +223,7 @@ func (h *Handler) Handle(ctx context.Context, name string, q url.Values, body io
 			if err != nil {
 				return nil, err
 			}
-			return c.Explain(ctx, query.Region, query.AuthQuery)
+			return c.Explain(ctx, query.Region, query.Question)
 		case "lessons": // list the built-in scenarios
 			return c.Offers()
 		}

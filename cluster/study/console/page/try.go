@@ -23,12 +23,12 @@ const (
 // Try is a KMS request that the console signs and sends through the gateway, like an ordinary
 // client.
 type Try struct {
-	Region  string          `json:"region"`
-	Call    string          `json:"call"`
-	Input   json.RawMessage `json:"input"`
-	Account string          `json:"account"` // send as this account's root unless Key is set
-	Key     string          `json:"accessKey"`
-	Secret  string          `json:"secret"`
+	Region    string          `json:"region"`
+	Call      string          `json:"call"`
+	Input     json.RawMessage `json:"input"`
+	Account   string          `json:"account"` // send as this account's root unless Key is set
+	AccessKey string          `json:"accessKey"`
+	Secret    string          `json:"secret"`
 }
 
 // Exchange is the HTTP transcript of a [Try] request and its response.
@@ -74,7 +74,7 @@ func Send(r *http.Request, do func(*http.Request) (*http.Response, error)) (*Exc
 
 // AccessQuery asks a Region whether a principal is authorized for a request.
 type AccessQuery struct {
-	adminapi.AuthQuery
+	adminapi.Question
 	Region string `json:"region"`
 }
 

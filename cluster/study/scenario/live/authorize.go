@@ -8,7 +8,7 @@ import (
 
 // Authorize has the named Region authorize a request without running it.
 func (be *Backend) Authorize(
-	ctx context.Context, region string, q adminapi.AuthQuery,
+	ctx context.Context, region string, q adminapi.Question,
 ) (adminapi.ExplainResponse, error) {
 	return be.c.Client().Explain(ctx, region, q)
 }

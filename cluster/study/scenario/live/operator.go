@@ -48,6 +48,6 @@ func (be *Backend) Members(ctx context.Context, keyID string) []adminapi.KeyStat
 	ctx, cancel := context.WithTimeout(ctx, membersTimeout)
 	defer cancel()
 	// After an error, the states are still those of the Regions that responded.
-	states, _, _ := be.c.Client().KeyStates(ctx, nil, client.KeyName{ID: keyID}, adminapi.Point{})
+	states, _, _ := be.c.Client().KeyStates(ctx, nil, client.KeyName{ID: keyID}, adminapi.KeyQuery{})
 	return states
 }

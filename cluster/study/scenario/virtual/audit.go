@@ -40,7 +40,7 @@ func (n *node) auditRecorder() func(audit.Call) {
 // Explain reports whether a principal may perform an action on a key in the named Region, and why.
 // If q specifies a log position or time, Explain evaluates the Region's state at that point.
 func (be *Backend) Explain(
-	_ context.Context, name string, q adminapi.AuthQuery,
+	_ context.Context, name string, q adminapi.Question,
 ) (out adminapi.ExplainResponse, err error) {
 	s := be.region(name)
 	if s == nil || s.leader() == nil {
@@ -49,7 +49,7 @@ func (be *Backend) Explain(
 	l := s.leader()
 	state, now := l.store, l.core.Now()
 	if q.Seq > 0 || q.AtMillis > 0 {
-		state, err = s.replayUntil(adminapi.Point{Seq: q.Seq, AtMillis: q.AtMillis})
+		state, err = s.replayUntil(adminapi.KeyQuery{Seq: q.Seq, AtMillis: q.AtMillis})
 		if err != nil {
 			return out, err
 		}
@@ -65,13 +65,13 @@ func (be *Backend) Explain(
 }
 
 // Authorize has the named Region authorize a request without running it.
-func (be *Backend) Authorize(ctx context.Context, name string, q adminapi.AuthQuery) (adminapi.ExplainResponse, error) {
+func (be *Backend) Authorize(ctx context.Context, name string, q adminapi.Question) (adminapi.ExplainResponse, error) {
 	return be.Explain(ctx, name, q)
 }
 
 // replayUntil rebuilds the Region's state at a past log position or time by replaying its committed
 // log.
-func (s *simRegion) replayUntil(until adminapi.Point) (*store, error) {
+func (s *simRegion) replayUntil(until adminapi.KeyQuery) (*store, error) {
 	past := &store{
 		domain:  region.Domain{Place: s.place},
 		changed: func([][]byte, uint64, *eventlog.Record) {},

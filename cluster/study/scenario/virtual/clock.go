@@ -81,7 +81,7 @@ func (s *simRegion) replicating() bool {
 	}
 	for _, lag := range (relayNotifier{leader}).Lag() {
 		peer := s.backend.region(lag.To).leader()
-		if peer == nil || lag.Paused || lag.PendingKeys <= lag.DelayedKeys+lag.AckedKeys {
+		if peer == nil || lag.Paused || lag.PendingKeys <= lag.DelayedKeys+lag.SaidKeys {
 			continue
 		}
 		out, back := s.backend.link(leader.name, peer.name), s.backend.link(peer.name, leader.name)

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/http"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -13,7 +12,6 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/credentials"
 	"github.com/aws/aws-sdk-go-v2/service/kms"
-	"github.com/aws/smithy-go"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/meridian-kms/meridian/cluster/check/history"
@@ -150,7 +148,7 @@ func (b *keyBatch) sendTo(ctx context.Context, name string, keys []view.KeyRow) 
 			call, cancel := context.WithTimeout(ctx, callTimeout)
 			defer cancel()
 			err := b.send(call, kms.New(options), key.Key)
-			if err != nil && !isRejection(err) {
+			if err != nil && !isClientError(err) {
 				return fmt.Errorf("%w: key %s: %w", operate.ErrUnknown, key.Key, err)
 			}
 			b.served.Store(true)
@@ -161,12 +159,4 @@ func (b *keyBatch) sendTo(ctx context.Context, name string, keys []view.KeyRow) 
 		})
 	}
 	return requests.Wait()
-}
-
-// isRejection reports whether err is an API error that blames the request.
-func isRejection(err error) bool {
-	var response interface{ HTTPStatusCode() int }
-	var apiErr smithy.APIError
-	return errors.As(err, &apiErr) && errors.As(err, &response) &&
-		response.HTTPStatusCode() < http.StatusInternalServerError
 }

@@ -26,7 +26,7 @@ func (a *analysis) findReturns(m *member) {
 
 	// A primary that is restored or replaced can forget an addition, and send the earlier replica again.
 	for _, mark := range slices.Concat(a.restores, a.takeovers) {
-		m.recoveries.losses = append(m.recoveries.losses, interval{mark.At, mark.Until})
+		m.recoveries.losses = append(m.recoveries.losses, intervalOf(mark))
 	}
 	m.recoveries.additions = slices.DeleteFunc(replications, func(r *request) bool { return !r.ok() })
 	if creation != nil { // no Region was added earlier

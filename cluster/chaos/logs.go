@@ -53,8 +53,7 @@ func (r *run) verifyLogs(ctx context.Context) clients.Verdict {
 	return v
 }
 
-// describeProblems returns a violation with a node's name, its first problem, the first row of its state that
-// differs, and the keys that its problems concern.
+// describeProblems returns the violation for a node that has failed `meridian verify`.
 func (r *run) describeProblems(
 	ctx context.Context, c *operate.Cluster, n view.NodeVerification,
 ) (string, *diagnosis.Subject) {
@@ -65,7 +64,7 @@ func (r *run) describeProblems(
 	subject := &diagnosis.Subject{Nodes: append([]string{n.Name}, first.Disputants...)}
 	text := n.Name + ": " + first.String()
 
-	// A digest does not say what differs, and the other keys of its log record are innocent.
+	// Prefer row mismatches: a digest mismatch implicates every key in its log record.
 	rows := slices.DeleteFunc(slices.Clone(n.Findings), func(p diagnosis.Problem) bool { return p.Row == "" })
 	if len(rows) > 0 {
 		n.Findings = rows

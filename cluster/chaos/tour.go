@@ -39,7 +39,7 @@ const (
 
 // A tourClient takes one new key through its states, and sends it the operations for its kind in each.
 type tourClient struct {
-	*finalClient // home is the Region in which the key has its role
+	*finalClient // the key has its role in this client's Region
 	spec         requestgen.Spec
 	role         role
 	other        string // another Region, if there is one
@@ -191,7 +191,6 @@ func (t *tourClient) primary() string {
 	return t.region
 }
 
-// step returns a step for the key in the home Region.
 func (t *tourClient) step(operation string) requestgen.Step {
 	seed := t.random.Uint64()
 	return requestgen.Step{

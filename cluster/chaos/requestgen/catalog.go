@@ -6,13 +6,11 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
-// This file tells a caller what the generator can do with an operation, so that it can try all of that.
-
-// Kinds lists the kinds of key.
+// Kinds lists every [Kind].
 var Kinds = []Kind{Symmetric, Imported, Signing, MAC, Agreement, KEM}
 
-// Suits reports whether an operation is one that keys of the kind exist for. Those that work on any key count for
-// Symmetric alone.
+// Suits reports whether an operation is specific to the kind, as Sign is to Signing. Operations that accept any key,
+// such as TagResource, suit only Symmetric.
 func (k Kind) Suits(operation string) bool {
 	switch operation {
 	case kinds[k].encrypt, kinds[k].decrypt:
@@ -28,7 +26,8 @@ func (k Kind) Suits(operation string) bool {
 	return k == Symmetric
 }
 
-// Prerequisite returns the operation whose response the key still needs for the given one, or "".
+// Prerequisite returns the operation that must precede the given one, such as Encrypt for Decrypt. It returns "" if
+// there is none, or if its output is already saved.
 func (k *Key) Prerequisite(operation string) string {
 	needs, ok := prerequisites[operation]
 	if !ok || k.value(needs.field, 0) != "" {
@@ -37,7 +36,7 @@ func (k *Key) Prerequisite(operation string) string {
 	return needs.producer
 }
 
-// Variants returns the variants that change whether a request of op succeeds, after the zero one.
+// Variants returns the default variant, followed by those that can change whether op succeeds.
 func Variants(op *kmsapi.Operation) []Variant {
 	variants := []Variant{0}
 	switch op.Name {

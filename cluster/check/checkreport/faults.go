@@ -70,7 +70,7 @@ func faultsOf(h *history.History, end int64) (shown, causes []Fault) {
 
 			subject: m.Subject,
 		}
-		if m.Kind == history.KindBypass { // a rule whose responses a client cannot tell from real ones
+		if m.Kind == history.KindBypass { // a fault rule, in an earlier release's recording
 			f.Kind = faultlog.Request
 		}
 		if source := sourceOf(f, scheduled); source != nil {

@@ -58,7 +58,6 @@ func (f *Fault) endStep() string {
 
 // stableState is a state in which the Regions stay for as long as the fault lasts.
 type stableState struct {
-	state    *state
 	outcomes []*Outcome // those that clients can see in it
 	healed   [][]Key    // the results of the fault's end; set by findHealed
 }
@@ -75,7 +74,7 @@ func (sr *search) recordStable(s *state, last edge) {
 	}
 	rest := sr.stable[s.regions]
 	if rest == nil {
-		rest = &stableState{state: s}
+		rest = new(stableState)
 		sr.stable[s.regions] = rest
 	}
 

@@ -16,9 +16,8 @@ import (
 // session that fits in a session token.
 const maxRemoteCallerBytes = 16 << 10
 
-// remoteCallerVersion is the newest format of an encoded RemoteCaller, whose first byte is the
-// oldest version that has all its fields. It makes an older reader reject a newer format instead of
-// ignoring fields that restrict the caller.
+// remoteCallerVersion is the first byte of an encoded RemoteCaller. It makes an older reader reject a newer format
+// instead of ignoring fields that restrict the caller.
 const remoteCallerVersion = 2
 
 // maxRequestIDBytes limits the request ID, which only audit records use.
@@ -53,20 +52,13 @@ type RemoteCaller struct {
 	// Needed for service principals, whose names contain no account ID.
 	Account string `cbor:"15,keyasint,omitempty"`
 
-	// The remaining fields were added in version 2, which Regions below feature level 16 reject.
+	// The remaining fields are empty in version 1, which stored key records may still have.
 
 	SourceARN     string `cbor:"16,keyasint,omitempty"` // aws:SourceArn of a service principal
 	SourceAccount string `cbor:"17,keyasint,omitempty"` // aws:SourceAccount of a service principal
 	RequestTime   int64  `cbor:"18,keyasint,omitempty"` // Region time, in Unix milliseconds
 	Authorized    bool   `cbor:"19,keyasint,omitempty"` // the other Region has already allowed the request
 	Issuer        string `cbor:"20,keyasint,omitempty"` // ARN of the user that created a federated user's session
-}
-
-func (rc *RemoteCaller) version() byte {
-	if rc.SourceARN == "" && rc.SourceAccount == "" && rc.RequestTime == 0 && !rc.Authorized && rc.Issuer == "" {
-		return 1
-	}
-	return remoteCallerVersion
 }
 
 // RemoteCaller describes c for another Region. The fields that describe the request are left for
@@ -94,7 +86,7 @@ func (c *Caller) RemoteCaller() RemoteCaller {
 // statement might then not match in the other Region.
 func (rc RemoteCaller) Encode() ([]byte, error) {
 	rc.RequestID = rc.RequestID[:min(len(rc.RequestID), maxRequestIDBytes)]
-	b := append([]byte{rc.version()}, canonical.Marshal(rc)...)
+	b := append([]byte{remoteCallerVersion}, canonical.Marshal(rc)...)
 	if len(b) > maxRemoteCallerBytes {
 		return nil, fmt.Errorf(
 			"the caller's session and user agent are %d bytes, over the limit of %d for cross-Region requests",

@@ -200,21 +200,15 @@ func FuzzDecodeRemoteCaller(f *testing.F) {
 
 // Older Regions and nodes must reject what they would misread, and accept everything else.
 func TestVersionsOfEncodings(t *testing.T) {
-	for _, c := range []struct {
-		caller RemoteCaller
-		want   byte
-	}{
-		{RemoteCaller{ARN: "a", SourceIP: "127.0.0.1"}, 1},
-		{RemoteCaller{SourceARN: "a"}, 2},
-		{RemoteCaller{SourceAccount: "a"}, 2},
-		{RemoteCaller{RequestTime: 1}, 2},
-		{RemoteCaller{Authorized: true}, 2},
-		{RemoteCaller{Issuer: "a"}, 2},
-	} {
-		if b, err := c.caller.Encode(); err != nil || b[0] != c.want {
-			t.Errorf("%+v: got %x, %v; want version %d", c.caller, b, err, c.want)
-		}
+	b, err := RemoteCaller{ARN: "a"}.Encode()
+	if err != nil || b[0] != 2 {
+		t.Fatalf("got %x, %v; want version 2", b, err)
 	}
+	b[0] = 1
+	if _, err := DecodeRemoteCaller(b); err != nil {
+		t.Errorf("version 1, as in stored key records: %v", err)
+	}
+
 	for want, sessions := range map[uint64][]Session{1: {{Issuer: "AKIA"}, {Name: "s"}}, 2: {{Issuer: "AKIA", Name: "bob"}}} {
 		for _, s := range sessions {
 			if decoded, err := DecodeSession(s.Encode()); err != nil || decoded.Version != want {

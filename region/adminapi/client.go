@@ -422,12 +422,6 @@ func (c *Client) EveryKey(ctx context.Context, atMillis int64) iter.Seq2[KeyList
 	return lines[KeyListing](ctx, c, "/v1/keys?all=1&at="+strconv.FormatInt(atMillis, 10))
 }
 
-// EveryKeyWithTags is like EveryKey for the present, and adds CreatedAt and TagList to the [OwnState] of each key that
-// exists.
-func (c *Client) EveryKeyWithTags(ctx context.Context) iter.Seq2[KeyListing, error] {
-	return lines[KeyListing](ctx, c, "/v1/keys?all=1&tags=1")
-}
-
 // CheckServing is a readiness probe. It returns nil if the node could serve an Encrypt request, or the
 // reason why not.
 func (c *Client) CheckServing(ctx context.Context) error {

@@ -94,7 +94,7 @@ type OwnState struct {
 	// GrantList holds the first 100 grants in ID order. It is set only for [KeyQuery.Grants].
 	GrantList []kmsapi.GrantListEntry `json:"grantList,omitempty"`
 	// TagList holds the tags with key and value apart, since both may contain "=". It is set only for
-	// [KeyQuery.Grants] and by [Client.EveryKeyWithTags].
+	// [KeyQuery.Grants] and by [Client.KeysWithTags].
 	TagList []kmsapi.Tag `json:"tagList,omitempty"`
 }
 

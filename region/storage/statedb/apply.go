@@ -107,13 +107,13 @@ func (b *batch) truncateArchived(d Domain, last *eventlog.Link) error {
 	if last == nil || last.Seq <= archived.Seq {
 		return nil
 	}
-	e, ok := b.w.base.event(last.Seq)
+	e, ok := b.w.base.Event(last.Seq)
 	if !ok || e.Chain != last.Chain || last.Seq == b.meta.Seq {
 		return fmt.Errorf("%w: the leader archived record %d, which does not match this node's event log",
 			ErrDiverged, last.Seq)
 	}
 	if archived.Seq == 0 {
-		first, _ := b.w.base.event(1)
+		first, _ := b.w.base.Event(1)
 		record, err := d.Decode(first.Record)
 		if err != nil {
 			return fmt.Errorf("record 1: %w", err)
@@ -134,7 +134,7 @@ func (b *batch) checkLeaderDigest(leader *eventlog.StateHash) error {
 	own, known := b.meta.Digest, leader.Seq == b.meta.Seq
 	if !known {
 		var e Stored
-		e, known = b.w.base.event(leader.Seq)
+		e, known = b.w.base.Event(leader.Seq)
 		own = e.Digest
 	}
 	switch {

@@ -109,8 +109,8 @@ func (r liveReader) willPut(key []byte) {
 	r.head.willPut(key)
 }
 
-// events yields the event log's records, starting at sequence number from.
-func (r reader) events(from uint64) iter.Seq[Stored] {
+// Events yields the event log's records, starting at sequence number from.
+func (r reader) Events(from uint64) iter.Seq[Stored] {
 	return func(yield func(Stored) bool) {
 		var after []byte
 		if from > 0 {
@@ -128,7 +128,7 @@ func (r reader) events(from uint64) iter.Seq[Stored] {
 	}
 }
 
-func (r reader) event(seq uint64) (Stored, bool) {
+func (r reader) Event(seq uint64) (Stored, bool) {
 	v, ok := r.Get(eventKey(seq))
 	if !ok {
 		return Stored{}, false
@@ -162,7 +162,7 @@ func (s *pebbleStore) Events(from uint64) iter.Seq[Stored] {
 	return func(yield func(Stored) bool) {
 		g := s.acquire()
 		defer g.unref()
-		reader{g.db, s.fail}.events(from)(yield)
+		reader{g.db, s.fail}.Events(from)(yield)
 	}
 }
 
@@ -170,7 +170,7 @@ func (s *pebbleStore) Events(from uint64) iter.Seq[Stored] {
 func (s *pebbleStore) Event(seq uint64) (Stored, bool) {
 	g := s.acquire()
 	defer g.unref()
-	return reader{g.db, s.fail}.event(seq)
+	return reader{g.db, s.fail}.Event(seq)
 }
 
 // CreatedAt returns the Region time of the first log record in Unix milliseconds, or 0 if the log is
@@ -213,8 +213,6 @@ type pebbleView struct {
 	once   sync.Once
 }
 
-var _ rows.Reader = (*pebbleView)(nil)
-
 // View returns a point-in-time view of the latest state. The caller must close it.
 func (s *pebbleStore) View() View { return s.view() }
 
@@ -236,12 +234,6 @@ func (s *pebbleStore) view() *pebbleView {
 
 // Meta returns the store's metadata as of the view.
 func (v *pebbleView) Meta() Meta { return v.meta }
-
-// Events yields the view's log records, starting at sequence number from.
-func (v *pebbleView) Events(from uint64) iter.Seq[Stored] { return v.events(from) }
-
-// Event returns the log record with sequence number seq, if the view contains it.
-func (v *pebbleView) Event(seq uint64) (Stored, bool) { return v.event(seq) }
 
 // Close releases the view. It is idempotent.
 func (v *pebbleView) Close() {

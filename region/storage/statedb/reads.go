@@ -12,9 +12,6 @@ func (r Reads) View(f func(rows.Reader)) {
 	f(v)
 }
 
-// Seq returns the store's ReadableSeq.
-func (r Reads) Seq() uint64 { return r.ReadableSeq() }
-
 // Time returns the Region time of the last applied record, in Unix milliseconds.
 func (r Reads) Time() int64 { return r.Meta().At }
 

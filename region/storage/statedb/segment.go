@@ -134,7 +134,7 @@ func (r reader) history(m Meta, past ArchiveReader, from uint64) iter.Seq2[Store
 				}
 			}
 		}
-		for e := range r.events(max(from, archived.Seq+1)) {
+		for e := range r.Events(max(from, archived.Seq+1)) {
 			if !yield(e, nil) {
 				return
 			}

@@ -76,7 +76,7 @@ type Store interface {
 	View() View
 	Meta() Meta
 	StateHash() eventlog.StateHash
-	ReadableSeq() uint64
+	Seq() uint64
 	Stats() Stats
 
 	CreatedAt() int64
@@ -111,14 +111,6 @@ type pebbleStore struct {
 // Open opens the store in cfg.Dir, creating it if necessary. It rejects data that is damaged, has a newer
 // format or belongs to another cluster or Region, and then leaves every file as it was.
 func Open(cfg Config) (Store, error) {
-	s, err := openStore(cfg)
-	if err != nil {
-		return nil, err
-	}
-	return s, nil
-}
-
-func openStore(cfg Config) (*pebbleStore, error) {
 	s, err := newStore(cfg)
 	if err != nil {
 		return nil, fmt.Errorf("open state: %w", err)
@@ -259,9 +251,9 @@ func (s *pebbleStore) Close() error {
 // Meta returns the store's identity and applied position.
 func (s *pebbleStore) Meta() Meta { return *s.meta.Load() }
 
-// ReadableSeq returns an upper bound on the sequence number of any record whose rows were readable at the
+// Seq returns an upper bound on the sequence number of any record whose rows were readable at the
 // time of the call. It may include the batch that is being committed, which is applied shortly.
-func (s *pebbleStore) ReadableSeq() uint64 { return max(s.writing.Load(), s.meta.Load().Seq) }
+func (s *pebbleStore) Seq() uint64 { return max(s.writing.Load(), s.meta.Load().Seq) }
 
 // StateHash returns the digest of the latest state, which a leader embeds in log records so that
 // followers can detect divergence.

@@ -26,6 +26,15 @@ func config(fs vfs.FS) Config {
 	}
 }
 
+// openStore is Open for tests that need the store's internals.
+func openStore(c Config) (*pebbleStore, error) {
+	s, err := Open(c)
+	if err != nil {
+		return nil, err
+	}
+	return s.(*pebbleStore), nil
+}
+
 func open(t testing.TB, fs vfs.FS) *pebbleStore {
 	t.Helper()
 	return openWith(t, config(fs))

@@ -315,7 +315,7 @@ func (v *verifier) replay(into *pebble.DB) bool {
 // unreadable.
 func (v *verifier) checkChainOnly() bool {
 	last := v.Meta.start()
-	for e := range v.stored.events(last.Seq + 1) {
+	for e := range v.stored.Events(last.Seq + 1) {
 		if !v.checkLink(last, e) {
 			return false
 		}

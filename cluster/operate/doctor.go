@@ -139,7 +139,9 @@ func (c *Cluster) processFindings(ctx context.Context, portsFree bool) (findings
 		return append(findings, Finding{Bad, "cluster", err.Error()})
 	}
 	findings = append(findings, statusFindings(&status)...)
-	findings = append(findings, c.returnedKeyFindings(ctx)...)
+	for _, text := range c.ReturnedKeyAdvice(ctx) {
+		findings = append(findings, Finding{Warning, "recovery", text})
+	}
 	if settings, err := c.Client().ReplicationSettings(); err == nil && !settings.Lag.Instant() {
 		text := faultlog.LagName(settings.Lag.Name) +
 			" delays cross-Region replication: `meridian lag set instant` removes the delay"

@@ -27,6 +27,6 @@ func (c *Cluster) PushFaults(ctx context.Context, name string) error {
 }
 
 // ReturnedKeyFindings returns what `meridian doctor` reports of the keys that have returned from other Regions.
-func (c *Cluster) ReturnedKeyFindings(ctx context.Context) []Finding {
-	return c.reloaded().returnedKeyFindings(ctx)
+func (c *Cluster) ReturnedKeyFindings(ctx context.Context) []string {
+	return c.reloaded().ReturnedKeyAdvice(ctx)
 }

@@ -110,7 +110,7 @@ var disabledKey = regexp.MustCompile(`arn:aws:kms:([\w-]+):\S+ \(Disabled\)`)
 // a recovery has disabled stays so, and fails the search.
 func enableReturnedKeys(t *testing.T, c *bubbletest.Cluster) {
 	for _, finding := range c.ReturnedKeyFindings(t.Context()) {
-		for _, match := range disabledKey.FindAllStringSubmatch(finding.Text, -1) {
+		for _, match := range disabledKey.FindAllStringSubmatch(finding, -1) {
 			key, _, _ := strings.Cut(match[0], " ")
 			t.Logf("enable %s", key)
 			user := c.KMS(match[1]).Trying(testkit.ElectionAttempts)

@@ -13,8 +13,8 @@ import (
 
 // loginVariables lists a variable's name, its value, and its value with logins disabled.
 var loginVariables = [][3]string{
-	{"AWS_ACCESS_KEY_ID", "AKIAUSERSOWNKEY00001", rejectedKey},
-	{"AWS_ACCESS_KEY", "ASIAUSERSOWNKEY00001", rejectedKey},
+	{"AWS_ACCESS_KEY_ID", "AKIAUSERSOWNKEY00001", awsenv.HiddenAccessKey},
+	{"AWS_ACCESS_KEY", "ASIAUSERSOWNKEY00001", awsenv.HiddenAccessKey},
 	{"AWS_ACCESS_KEY_ID", "222233334444", "222233334444"},
 	{"AWS_ACCESS_KEY_ID", "", ""},
 	{"AWS_PROFILE", "dev", "dev"},
@@ -23,7 +23,7 @@ var loginVariables = [][3]string{
 	{"AWS_CREDENTIAL_FILE", "a", ""},
 	{"AWS_WEB_IDENTITY_TOKEN_FILE", "a", os.DevNull},
 	{"AWS_WEB_IDENTITY_TOKEN_FILE", "", ""},
-	{"AWS_ROLE_SESSION_NAME", "", rejectedKey},
+	{"AWS_ROLE_SESSION_NAME", "", awsenv.HiddenAccessKey},
 	{"BOTO_CONFIG", "", os.DevNull},
 	{"AWS_EC2_METADATA_DISABLED", "false", "true"},
 }
@@ -81,7 +81,7 @@ func TestDisableProfileLogins(t *testing.T) {
 	if strings.Contains(got, "login") {
 		t.Errorf("a login is left:\n%s", got)
 	}
-	if n := strings.Count(got, "\naws_access_key_id = "+rejectedKey+"\n"); n != 6 {
+	if n := strings.Count(got, "\naws_access_key_id = "+awsenv.HiddenAccessKey+"\n"); n != 6 {
 		t.Errorf("%d profiles have the rejected key, want 6:\n%s", n, got)
 	}
 	for _, setting := range []string{"region = eu-north-1", "max_attempts = 2"} {
@@ -136,7 +136,7 @@ func TestHiderCopiesProfilesUntilClosed(t *testing.T) {
 	want := map[string]string{
 		"AWS_BEARER_TOKEN_A":        "",
 		"AWS_EC2_METADATA_DISABLED": "true",
-		"AWS_ROLE_SESSION_NAME":     rejectedKey,
+		"AWS_ROLE_SESSION_NAME":     awsenv.HiddenAccessKey,
 		"BOTO_CONFIG":               os.DevNull,
 	}
 	for name, original := range copies {

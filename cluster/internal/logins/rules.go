@@ -9,8 +9,6 @@ import (
 	"github.com/meridian-kms/meridian/cluster/internal/awsenv"
 )
 
-const rejectedKey = awsenv.HiddenAccessKey
-
 // The AWS CLI caches the session of a role under a hash of its parameters, and then needs no login. Each role
 // therefore gets a duration or a session name that the user's sessions do not have.
 const uncachedDuration = "\nduration_seconds = 3599\n"
@@ -38,13 +36,13 @@ var loginsWhenUnset = []string{"AWS_EC2_METADATA_DISABLED", "AWS_ROLE_SESSION_NA
 func disableLogin(name, value string, isDefined func(key string) bool) string {
 	switch {
 	case strings.HasPrefix(name, "AWS_ACCESS_KEY") && keyOfAWS.MatchString(value) && !isDefined(value):
-		return rejectedKey
+		return awsenv.HiddenAccessKey
 	case strings.HasPrefix(name, "AWS_CONTAINER_"), strings.HasPrefix(name, "AWS_BEARER_TOKEN_"):
 		return ""
 	case name == "AWS_WEB_IDENTITY_TOKEN_FILE" && value != "":
 		return os.DevNull // without the variable, clients would go on to a profile
 	case name == "AWS_ROLE_SESSION_NAME": // only web identities use it; see uncachedDuration
-		return rejectedKey
+		return awsenv.HiddenAccessKey
 	case name == "AWS_CREDENTIAL_FILE":
 		return ""
 	case name == "BOTO_CONFIG":
@@ -55,7 +53,7 @@ func disableLogin(name, value string, isDefined func(key string) bool) string {
 	return value
 }
 
-// disableProfileLogins returns a file of profiles in which each profile with a login has [rejectedKey] instead.
+// disableProfileLogins returns a file of profiles in which [awsenv.HiddenAccessKey] replaces each login.
 func disableProfileLogins(text string, isDefined func(key string) bool) string {
 	isLogin := func(line string) bool {
 		key := keyOfAWS.FindString(line)
@@ -68,7 +66,7 @@ func disableProfileLogins(text string, isDefined func(key string) bool) string {
 		start = next[0]
 		if slices.ContainsFunc(loginLine.FindAllString(section, -1), isLogin) {
 			section = credentialLine.ReplaceAllString(section, "")
-			section += "\naws_access_key_id = " + rejectedKey + "\naws_secret_access_key = test\n"
+			section += "\naws_access_key_id = " + awsenv.HiddenAccessKey + "\naws_secret_access_key = test\n"
 		} else if roleLine.MatchString(section) { // its source may be a login
 			section = durationLine.ReplaceAllString(section, "") + uncachedDuration
 		}

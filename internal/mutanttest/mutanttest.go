@@ -20,7 +20,7 @@ import (
 // found. Each edit is a file name relative to the current directory, a text that must occur exactly
 // once in that file, and its replacement. A test in another package is named by its directory, as
 // in "../sim/TestSeeds". The variables in env are added to the test's environment.
-func Finds(t *testing.T, test string, edits [][3]string, found *regexp.Regexp, env ...string) {
+func Finds(t testing.TB, test string, edits [][3]string, found *regexp.Regexp, env ...string) {
 	t.Helper()
 	overlay, err := json.Marshal(map[string]any{"Replace": applyEdits(t, edits)})
 	if err != nil {
@@ -46,7 +46,7 @@ func Finds(t *testing.T, test string, edits [][3]string, found *regexp.Regexp, e
 
 // applyEdits writes edited copies of source files to temporary directories, and returns a map from
 // each original path to its copy.
-func applyEdits(t *testing.T, edits [][3]string) map[string]string {
+func applyEdits(t testing.TB, edits [][3]string) map[string]string {
 	copies := map[string]string{}
 	for _, e := range edits {
 		path, err := filepath.Abs(e[0])

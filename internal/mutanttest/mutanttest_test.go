@@ -2,8 +2,21 @@ package mutanttest
 
 import (
 	"os"
+	"runtime"
+	"sync"
 	"testing"
 )
+
+// skipRecorder records a skip. A real one would count as a test that did not run.
+type skipRecorder struct {
+	testing.TB
+	skipped bool
+}
+
+func (s *skipRecorder) Skip(...any) {
+	s.skipped = true
+	runtime.Goexit()
+}
 
 // TestFindsSkipsByDefault checks that a mutant that was not run is not reported as detected.
 func TestFindsSkipsByDefault(t *testing.T) {
@@ -12,12 +25,11 @@ func TestFindsSkipsByDefault(t *testing.T) {
 	if err := os.WriteFile("a.go", []byte("package a"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	var skipped bool
-	t.Run("mutant", func(t *testing.T) {
-		defer func() { skipped = t.Skipped() }()
-		Finds(t, "TestA", [][3]string{{"a.go", "package a", "package b"}}, nil)
-	})
-	if !skipped {
+	recorder := &skipRecorder{TB: t}
+	var wg sync.WaitGroup
+	wg.Go(func() { Finds(recorder, "TestA", [][3]string{{"a.go", "package a", "package b"}}, nil) })
+	wg.Wait()
+	if !recorder.skipped {
 		t.Error("Finds passed without running the mutant, want a skip")
 	}
 }

@@ -54,7 +54,7 @@ func (a *app) runDown(cmd *cobra.Command, purge bool) error {
 	if !a.dataGiven && isOwnServer(foundDir, selectedByUser) {
 		stopDir = foundDir
 	}
-	if dir, err := client.CanonicalDir(stopDir); err == nil && process.CountAlive(dir) > 0 {
+	if isRunning(stopDir) {
 		if _, err := a.findTarget(cmd.Context()); errors.Is(err, errAmbiguousTarget) {
 			return err
 		}

@@ -228,11 +228,13 @@ func (r *run) endCommand(ctx context.Context, p *command.Process, requests *trac
 		defer stop()
 		first := requests.firstRequestAt
 		sleepUntil(alive, first.Add(max(time.Since(first)+runAfterFaults, r.MinLength)))
-		// If an operation is failing now, stopping the service would hide for how long.
-		limit := time.Now().Add(r.MaxOutage)
-		for alive.Err() == nil && requests.failing() && time.Now().Before(limit) {
-			sleepUntil(alive, time.Now().Add(pollInterval))
+		waitWhile := func(busy func() bool, limit time.Duration) {
+			for end := time.Now().Add(limit); alive.Err() == nil && busy() && time.Now().Before(end); {
+				sleepUntil(alive, time.Now().Add(pollInterval))
+			}
 		}
+		waitWhile(requests.failing, r.MaxOutage)    // stopping the service would hide for how long an operation fails
+		waitWhile(requests.mayRetry, maxSDKBackoff) // and would make a call that is in backoff count as given up
 	}
 	if p.Running(ctx) {
 		r.Note("sending SIGTERM to the service")

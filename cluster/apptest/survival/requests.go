@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"hash/maphash"
+	"maps"
 	"net/http"
 	"slices"
 	"strings"
@@ -22,6 +23,8 @@ const (
 	// pollInterval lets the request log keep up with 100,000 requests per second.
 	pollInterval = 50 * time.Millisecond
 	pollTimeout  = 10 * time.Second
+	// maxSDKBackoff is the longest pause before a retry in AWS's SDKs. After attempt n, it is at most 2^n seconds.
+	maxSDKBackoff = 20 * time.Second
 	// noResponse is the error of a request whose connection closed, or whose client gave up.
 	noResponse = "no response"
 )
@@ -96,17 +99,24 @@ type tracker struct {
 	firstRegion    string        // likewise
 
 	mu          sync.Mutex
-	last        uint64          // sequence number in the log
-	polled      time.Time       // before the latest successful poll
-	requests    []request       // in the order of the log
-	waiting     map[uint64]int  // by sequence number, the indexes of the requests that are still held
-	missed      uint64          // requests that the log had dropped, or that exceed maxRequests
-	unavailable map[string]bool // the operations that have not succeeded since a Region was unavailable for them
-	maxWorkRank map[string]int  // by Region; see presence
-	away        map[string]bool // likewise
-	chosen      map[string]bool // the Regions that the program has used other than in a failover
+	last        uint64             // sequence number in the log
+	polled      time.Time          // before the latest successful poll
+	requests    []request          // in the order of the log
+	waiting     map[uint64]int     // by sequence number, the indexes of the requests that are still held
+	missed      uint64             // requests that the log had dropped, or that exceed maxRequests
+	unavailable map[string]bool    // the operations that have not succeeded since a Region was unavailable for them
+	maxWorkRank map[string]int     // by Region; see presence
+	away        map[string]bool    // likewise
+	chosen      map[string]bool    // the Regions that the program has used other than in a failover
+	backoffs    map[uint64]backoff // by invocation
 	outcomes    map[outcome]*outcome
 	seed        maphash.Seed
+}
+
+// A backoff is the pause of a call that has failed, and that its SDK may retry.
+type backoff struct {
+	attempts int
+	end      time.Duration // at the latest
 }
 
 // newTracker returns a tracker that ignores the log's entries up to the sequence number after.
@@ -120,6 +130,7 @@ func newTracker(calls func(context.Context, rules.Filter) (controlapi.Calls, err
 		maxWorkRank: map[string]int{},
 		away:        map[string]bool{},
 		chosen:      map[string]bool{},
+		backoffs:    map[uint64]backoff{},
 		outcomes:    map[outcome]*outcome{},
 		seed:        maphash.MakeSeed(),
 	}
@@ -189,11 +200,22 @@ func (t *tracker) add(c rules.Call, held bool) {
 	r.end = r.start + time.Duration(c.LatencyMs*float64(time.Millisecond))
 	if c.InvocationID != "" { // an SDK sends the same ID with all retries of a call; a hash of it is smaller
 		r.invocation = maphash.String(t.seed, c.InvocationID)
+		t.noteAttempt(&r)
 	}
 	if held {
 		t.waiting[c.Seq] = len(t.requests)
 	}
 	t.requests = append(t.requests, r)
+}
+
+// noteAttempt begins or ends the backoff of a request's call. The caller holds t.mu.
+func (t *tracker) noteAttempt(r *request) {
+	attempts := t.backoffs[r.invocation].attempts + 1
+	delete(t.backoffs, r.invocation)
+	if r.retryable && attempts != r.maxAttempts {
+		pause := min(time.Second<<min(attempts, 5), maxSDKBackoff)
+		t.backoffs[r.invocation] = backoff{attempts, r.end + pause + margin}
+	}
 }
 
 // notePresence updates what the tracker knows of the program's use of a Region. The caller holds t.mu.
@@ -250,4 +272,13 @@ func (t *tracker) failing() bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return len(t.unavailable) > 0
+}
+
+// mayRetry reports whether an SDK may still be about to retry a call, as of the latest poll.
+func (t *tracker) mayRetry() bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	now := t.polled.Sub(t.firstRequestAt)
+	maps.DeleteFunc(t.backoffs, func(_ uint64, b backoff) bool { return b.end < now })
+	return len(t.backoffs) > 0
 }

@@ -2,6 +2,7 @@ package survival
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -136,5 +137,36 @@ func TestOnlyASurvivableInitialFaultEndsEarly(t *testing.T) {
 			}
 			time.Sleep(time.Second)
 		})
+	}
+}
+
+// A service must not be stopped while one of its calls is in backoff, even if its other calls succeed again.
+func TestTrackerExpectsRetries(t *testing.T) {
+	failure := rules.Call{InvocationID: "a", Status: 500, Error: "KMSInternalException", MaxAttempts: 100}
+	last := rules.Call{InvocationID: "a", Status: 500, Error: "KMSInternalException", MaxAttempts: 2}
+	for name, c := range map[string]struct {
+		calls []rules.Call
+		until time.Duration // 0 if no retry is expected
+	}{
+		"a first attempt":        {[]rules.Call{failure}, 2 * time.Second},
+		"another call's success": {[]rules.Call{failure, failure, {InvocationID: "b", Status: 200}}, 4 * time.Second},
+		"many attempts":          {slices.Repeat([]rules.Call{failure}, 70), maxSDKBackoff},
+		"a successful retry":     {calls: []rules.Call{failure, {InvocationID: "a", Status: 200}}},
+		"the last attempt":       {calls: []rules.Call{last, last}},
+		"a rejection":            {calls: []rules.Call{{InvocationID: "a", Status: 400, Error: "NotFoundException"}}},
+		"no invocation ID":       {calls: []rules.Call{{Status: 500, Error: "KMSInternalException"}}},
+	} {
+		tr := newTracker(nil, 0)
+		for _, call := range c.calls {
+			tr.add(call, false)
+		}
+		tr.polled = tr.firstRequestAt.Add(c.until)
+		if got, want := tr.mayRetry(), c.until > 0; got != want {
+			t.Errorf("%s: after %v, mayRetry = %t, want %t", name, c.until, got, want)
+		}
+		tr.polled = tr.polled.Add(time.Second)
+		if tr.mayRetry() {
+			t.Errorf("%s: a retry is still expected a second after %v", name, c.until)
+		}
 	}
 }

@@ -272,8 +272,9 @@ func (r *Report) abandonedWork(o *Options) string {
 	switch {
 	case o.verifiesWork():
 	case r.GivenUp > 0:
-		return fmt.Sprintf("the command gave up %s, and nothing shows that its work was done; "+
-			"retry each call, or verify the work with --check or --load", view.Count(r.GivenUp, "call"))
+		return fmt.Sprintf("the command gave up %s, unless it retries outside its SDK, and nothing shows that its "+
+			"work was done; let the SDK retry each call, or verify the work with --check or --load",
+			view.Count(r.GivenUp, "call"))
 	case r.assumesRetries():
 		return "the command's requests have no invocation IDs, so nothing shows that it retried those that failed; " +
 			"verify its work with --check or --load"

@@ -12,7 +12,7 @@ const { Duplex } = require("node:stream");
 const awsHost = /\.(amazonaws\.(com|com\.cn|eu)|amazonwebservices\.(com\.cn|eu)|aws)$/;
 // EC2 instances and load balancers run the user's own servers, such as a Meridian or another emulator.
 const usersHost = /\.(compute|compute-1|elb|elb\.[a-z]+(-[a-z]+)+-\d+)\.amazonaws\./;
-const s3Host = /(^|\.)s3[.-]/;
+const s3Host = /(^|\.)s3(express)?[.-]/;
 const presigned = /[?&](X-Amz-)?Signature=/;
 const maxHeadLength = 65_536;
 

@@ -71,7 +71,8 @@ test("other signers and HTTP/2 are refused", async (t) => {
 test("a presigned POST to S3 is refused, but not a form for another service", async (t) => {
   await forTest(t);
   const form = { method: "POST", headers: { "Content-Type": "multipart/form-data; boundary=a" } };
-  for (const hostname of ["orders.s3.amazonaws.com", "s3.eu-west-1.amazonaws.com", "a.s3-accelerate.amazonaws.com"]) {
+  const others = ["a.s3-accelerate.amazonaws.com", "a.s3express-use1-az4.us-east-1.amazonaws.com"];
+  for (const hostname of ["orders.s3.amazonaws.com", "s3.eu-west-1.amazonaws.com", ...others]) {
     await assert.rejects(send("/", { ...form, hostname }), /Meridian refused/);
   }
   await send("/", { ...form, hostname: "a1.execute-api.us-east-1.amazonaws.com" });

@@ -19,7 +19,7 @@ from urllib.parse import urlsplit
 _AWS_HOST = re.compile(r"\.(amazonaws\.(com|com\.cn|eu)|amazonwebservices\.(com\.cn|eu)|aws)$")
 # EC2 instances and load balancers run the user's own servers, such as a Meridian or another emulator.
 _USERS_HOST = re.compile(r"\.(compute|compute-1|elb|elb\.[a-z]+(-[a-z]+)+-\d+)\.amazonaws\.")
-_S3_HOST = re.compile(r"(^|\.)s3[.-]")
+_S3_HOST = re.compile(r"(^|\.)s3(express)?[.-]")
 _PRESIGNED = re.compile(r"[?&](X-Amz-)?Signature=")
 _REQUEST_LINE = re.compile(rb"([A-Z]+) (\S+) HTTP/1\.[01]\r\n")
 _HTTPCORE_CONNECTIONS = {  # by module

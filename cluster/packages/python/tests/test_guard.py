@@ -117,7 +117,8 @@ def test_other_signers_are_refused(aws, meridian):
 
 def test_presigned_post_is_refused(aws, meridian):
     form = {"data": b"--a--", "headers": {"Content-Type": "multipart/form-data; boundary=a"}}
-    for host in "orders.s3.amazonaws.com", "s3.eu-west-1.amazonaws.com", "a.s3-accelerate.amazonaws.com":
+    others = "a.s3-accelerate.amazonaws.com", "a.s3express-use1-az4.us-east-1.amazonaws.com"
+    for host in "orders.s3.amazonaws.com", "s3.eu-west-1.amazonaws.com", *others:
         with refused(host):
             aws.open(f"http://{host}/", **form)
     aws.open("http://a1.execute-api.us-east-1.amazonaws.com/", **form)

@@ -112,7 +112,7 @@ func (c *Cluster) fenceRecoveredKeys(
 	return nil
 }
 
-// fenceIn declares f.Lost lost in each Region. It merges the affected keys into f.Keys, and replaces f.Headless
+// fenceIn declares f.Lost lost in each Region. It merges the affected keys into f.Keys, and replaces f.Orphans
 // and f.Unpromotable. It stops with ErrNotLost at a Region whose recovery rules out req.
 func (c *Cluster) fenceIn(ctx context.Context, regions []layout.Region, req adminapi.Fence, f *Fencing) error {
 	indexOf := map[string]int{} // in f.Keys, by ARN

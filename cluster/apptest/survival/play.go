@@ -26,7 +26,7 @@ type player struct {
 
 func (p *player) now() time.Duration { return time.Since(p.firstRequestAt) }
 
-// launch runs inject in the background, and returns a channel that is closed when it has returned. If inTurn is
+// launch runs inject in the background, and returns a channel that is closed when it has returned. If inPhase is
 // set, the next Region's phase waits for it.
 func (p *player) launch(inPhase bool, inject func() injection) <-chan struct{} {
 	ended := make(chan struct{})

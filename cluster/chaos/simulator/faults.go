@@ -126,7 +126,7 @@ func (t *Trial) chooseKinds(r *rand.Rand, samples map[chaos.Kind]chaos.Schedule)
 	return kinds
 }
 
-// isQuiet reports whether the trial has few writers; see chaos.Options.NodeClients.
+// isQuiet reports whether the trial has few writers; see chaos.Options.ExtraClients.
 func (t *Trial) isQuiet() bool { return t.Clients == 1 }
 
 // pickIn returns a random fault, if possible one whose first target is in the Region.

@@ -14,7 +14,7 @@ import (
 // because the Regions are rarely connected for long enough to get past the first message of an exchange. TestReach
 // shows what the seeds still miss.
 
-// Each of these operations starts a group of clients; see chaos.Options.NodeClients.
+// Each of these operations starts a group of clients; see chaos.Options.ExtraClients.
 const (
 	handoffs  = "UpdatePrimaryRegion"
 	deletions = "ScheduleKeyDeletion"

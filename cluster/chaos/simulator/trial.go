@@ -38,7 +38,7 @@ type Trial struct {
 	For           Duration            `json:"for"`
 	Clients       int                 `json:"clients"`
 	Pace          Duration            `json:"pace"`
-	ExtraClients  bool                `json:"nodeClients,omitempty"` // see chaos.Options.NodeClients
+	ExtraClients  bool                `json:"nodeClients,omitempty"` // see chaos.Options.ExtraClients
 	Operations    []string            `json:"operations"`            // those that the clients send
 	Faults        []string            `json:"faults"`                // lines of a schedule
 	UserSchedule  bool                `json:"written,omitempty"`     // by the user, so they must run as written
@@ -168,7 +168,7 @@ func (t *Trial) separate(s chaos.Schedule) chaos.Schedule {
 	return s
 }
 
-// makeQuiet leaves the trial a single writer; see chaos.Options.NodeClients.
+// makeQuiet leaves the trial a single writer; see chaos.Options.ExtraClients.
 func (t *Trial) makeQuiet() {
 	t.Clients, t.ExtraClients = 1, true
 	t.Pace = milliseconds(5000)

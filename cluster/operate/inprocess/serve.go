@@ -45,7 +45,7 @@ type ServeConfig struct {
 	Log    *slog.Logger         // if not nil, replaces the logger that the flags describe
 	Note   func(string, ...any) // receives progress messages; may be nil
 
-	// Serve sets Gateway.Near, and the fields that [Start] sets.
+	// Serve sets Gateway.LocalNodes, and the fields that [Start] sets.
 	Gateway gateway.Config
 	Console func(ctx context.Context, dir layout.Dir, program process.Program) http.Handler // may be nil
 	// OnPrepared, if not nil, is called when the data directory is taken, before any node starts.

@@ -13,7 +13,7 @@ const (
 
 	// longLineBudget is the number of lines in the project that may be wider than maxColumns. Lower it when
 	// the count falls, and never raise it.
-	longLineBudget = 17
+	longLineBudget = 16
 )
 
 // longLinesAreRare limits the number of long lines in hand-written Go files other than tests. A long line
